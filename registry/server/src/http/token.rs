@@ -10,6 +10,7 @@ use http::header::{CACHE_CONTROL, HeaderValue};
 use http::{HeaderMap, Response};
 use serde::Serialize;
 
+use super::action::Action;
 use super::response::{self, HandlerResult};
 use super::service::Services;
 use super::stages::admit::admit;
@@ -171,7 +172,7 @@ pub async fn issue(
     let Granted { mut authentication, access, is_stale } =
         grant_access(app, &credentials, &request.scopes, source).await?;
     audited.known.clone_from(&authentication.caller.subject);
-    admit(services, &authentication.caller).await?;
+    admit(services, &authentication.caller, &Action::IssueToken { post }).await?;
 
     if authentication.caller.subject.as_deref() == Some(SCANNER_SUBJECT) {
         return Err(forbidden("the token of a scan cannot be renewed"));

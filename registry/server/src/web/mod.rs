@@ -79,8 +79,13 @@ impl OpenedPage {
     }
 
     /// Whether the page shows nothing of the registry.
-    fn is_for_all(&self) -> bool {
+    pub fn is_for_all(&self) -> bool {
         self.is_asset() || ["/-/login", "/-/help/"].iter().any(|prefix| self.uri.path().starts_with(prefix))
+    }
+
+    /// Whether it is one of the pages below `/-/{section}`.
+    pub fn is_in_section(&self, section: &str) -> bool {
+        self.uri.path().strip_prefix("/-/").is_some_and(|rest| rest.split('/').next() == Some(section))
     }
 }
 

@@ -83,9 +83,9 @@ impl State {
     }
 
     /// Counts a request against its own limit.
-    fn take_request(&mut self) -> Result<(), ApiError> {
+    fn take_request(&mut self, is_counted: bool) -> Result<(), ApiError> {
         self.idle_rounds = 0;
-        let Some(rate) = self.rate(Unit::Requests) else { return Ok(()) };
+        let Some(rate) = self.rate(Unit::Requests).filter(|_| is_counted) else { return Ok(()) };
         let Err(wait) = rate.try_take(Instant::now()) else { return Ok(()) };
 
         let limit = rate.per_second();
@@ -115,10 +115,10 @@ impl Client {
         self.state().delegator.as_ref().map_or(self.key, |delegator| delegator.key)
     }
 
-    /// Counts a request against the limits of the client and of its delegator. Fails with 429 if it is one too many.
-    pub fn admit(self: Arc<Self>) -> Result<Admission, ApiError> {
+    /// Admits a request. One that `is_counted` counts against the limits of the client and of its delegator, and may get 429.
+    pub fn admit(self: Arc<Self>, is_counted: bool) -> Result<Admission, ApiError> {
         let mut state = self.state();
-        state.take_request()?;
+        state.take_request(is_counted)?;
         let disablings = state.disablings;
         let delegator = state.delegator.clone();
         let mut is_slowed = state.rate(Unit::Bytes).is_some();
@@ -126,7 +126,7 @@ impl Client {
 
         if let Some(delegator) = &delegator {
             let mut state = delegator.state();
-            state.take_request()?;
+            state.take_request(is_counted)?;
             is_slowed |= state.rate(Unit::Bytes).is_some();
         }
 

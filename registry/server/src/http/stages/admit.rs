@@ -1,26 +1,59 @@
 //! Gives a request the share and the limits of its caller.
 
 use futures::{StreamExt, TryStreamExt};
-use http::Response;
+use http::{Response, StatusCode};
 use http_body::Body as _;
 use http_body_util::BodyDataStream;
 
 use crate::features::limits::client::Admission;
+use crate::http::access;
+use crate::http::action::Action;
 use crate::http::body::{Body, BodyError};
 use crate::http::paced_body::{PacedBody, TURN_BYTES};
+use crate::http::permission::{RequiredPermission, required_permission};
 use crate::http::service::Services;
+use roadstead_api::limits::LIMITS;
 use roadstead_core::api_error::ApiError;
 use roadstead_core::push::receive::RequestBody;
+use roadstead_core::request_context::RequestContext;
 use roadstead_protocol::access::caller::Caller;
 
 /// Refuses a request beyond the limit of its caller. A caller that crowds out others waits for a turn, also for that refusal.
-pub(in crate::http) async fn admit(services: &Services, caller: &Caller) -> Result<Admission, ApiError> {
+pub(in crate::http) async fn admit(
+    services: &Services,
+    caller: &Caller,
+    action: &Action,
+) -> Result<Admission, ApiError> {
     let client = services.clients.of(caller);
     let share = client.share();
     if services.dominance.record(share) {
         services.transfers.turns.take(share).await;
     }
-    client.admit()
+    client.admit(is_counted(caller, action))
+}
+
+/// A limit must not keep anybody from logging in, or an administrator from changing it.
+fn is_counted(caller: &Caller, action: &Action) -> bool {
+    match action {
+        Action::CheckVersion => caller.subject.is_some(),
+        Action::OpenPage(page) => !page.is_for_all() && !page.is_in_section(LIMITS),
+        Action::Administer(_) => !action.name().ends_with("_limit"),
+        _ => true,
+    }
+}
+
+/// The error for a request that was not admitted. Clients send their credentials only after a challenge, so a request that needs them gets
+/// that, whatever the anonymous clients at its address do.
+pub(super) async fn challenge_or(refusal: ApiError, context: &RequestContext, action: &Action) -> ApiError {
+    if context.caller.subject.is_some() || context.caller.limits.is_some() {
+        return refusal;
+    }
+
+    let denial = match required_permission(action) {
+        RequiredPermission::On(verb, repository) => context.precheck(verb, repository).await.err().map(ApiError::from),
+        _ => access::check(context, action).await.err(),
+    };
+    denial.filter(|denial| denial.status == StatusCode::UNAUTHORIZED).unwrap_or(refusal)
 }
 
 pub(super) fn pace_request(services: &Services, admission: &Admission, body: RequestBody) -> RequestBody {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use http::{HeaderMap, StatusCode};
 
-use super::admit::admit;
+use super::admit::{admit, challenge_or};
 use super::meter;
 use super::resolve::ResolvedRequest;
 use crate::http::action::Action;
@@ -67,7 +67,14 @@ impl Login {
         }
         self.cache_key = cache_key;
 
-        let admission = admit(services, &caller).await?;
+        let admission = match admit(services, &caller, action).await {
+            Ok(admission) => admission,
+            Err(refusal) => {
+                let context = RequestContext::new(Arc::clone(app), caller, is_strict);
+                return Err(Box::pin(challenge_or(refusal, &context, action)).await);
+            }
+        };
+
         app.auth.add_cluster_grants(&mut caller, || access::possible_permissions(action)).await?;
         let mut context = RequestContext::new(Arc::clone(app), caller, is_strict);
         context.host = addressed_host(action, source, headers).map(Box::new);

@@ -10,6 +10,9 @@ use crate::access::{Team, api};
 use crate::support::Client;
 use crate::support::wait::eventually;
 
+/// A cheap request that counts against the limit of any caller.
+const COUNTED_PATH: &str = "/token";
+
 /// Applies the limit `test`.
 async fn limit(administrator: &Client, spec: Value) {
     api(administrator, "PUT", "limits/test", &spec).await.expect(200);
@@ -34,7 +37,7 @@ async fn robot_of_carol(team: &Team, name: &str) -> Client {
 /// Makes requests until one is refused as one too many.
 async fn exhaust(client: &Client) {
     eventually("a request gets 429", async || {
-        let answers = futures::future::join_all((0..30).map(|_| client.get("/v2/"))).await;
+        let answers = futures::future::join_all((0..30).map(|_| client.get(COUNTED_PATH))).await;
         answers.iter().any(|answer| answer.status == 429)
     })
     .await;
@@ -44,7 +47,7 @@ async fn exhaust(client: &Client) {
 async fn refused(client: &Client, requests: usize) -> usize {
     let mut refused = 0;
     for _ in 0..requests {
-        refused += usize::from(client.get("/v2/").await.status == 429);
+        refused += usize::from(client.get(COUNTED_PATH).await.status == 429);
     }
     refused
 }

@@ -47,7 +47,7 @@ async fn every_way_in_counts_against_the_one_limit_of_an_account() {
     limit(&team.root, json!({ "subjects": ["robot:*"], "requestsPerSecond": 1 })).await;
     exhaust(&noisy).await;
 
-    assert!(refused(&with_bearer, 20).await > 0);
+    first_refusal(&with_bearer, "/v2/").await;
     for path in ["/token", "/api/v1/self", "/v2/team/app/tags/list"] {
         first_refusal(&noisy, path).await;
     }
@@ -80,6 +80,34 @@ async fn each_anonymous_address_has_the_limit_for_itself() {
 
     exhaust(&from("127.0.0.1")).await;
     assert_eq!(refused(&from("127.0.0.2"), 40).await, 0);
+}
+
+#[tokio::test]
+async fn anonymous_clients_beyond_their_limit_do_not_keep_accounts_at_their_address_from_logging_in() {
+    let team = Team::start().await;
+    team.root.push_image("public/app", "v1", "public").await;
+    limit(&team.root, json!({ "subjects": ["anonymous"], "requestsPerSecond": 1 })).await;
+    exhaust(&team.registry).await;
+
+    first_refusal(&team.registry, "/v2/public/app/manifests/v1").await;
+    for _ in 0..10 {
+        team.registry.get("/-/login").await.expect(200);
+        for path in ["/v2/", "/v2/team/app/manifests/v1", "/v2/_catalog"] {
+            assert_has(team.registry.get(path).await.expect(401).header("www-authenticate"), &["Bearer realm="]);
+        }
+    }
+}
+
+#[tokio::test]
+async fn an_administrator_beyond_its_own_limit_can_delete_it() {
+    let team = Team::start().await;
+    limit(&team.root, json!({ "subjects": ["user:*"], "requestsPerSecond": 1 })).await;
+    exhaust(&team.root).await;
+
+    for _ in 0..10 {
+        api(&team.root, "GET", "limits/test", &Value::Null).await.expect(200);
+    }
+    api(&team.root, "DELETE", "limits/test", &Value::Null).await.expect(204);
 }
 
 #[tokio::test(flavor = "multi_thread")]
