@@ -46,12 +46,25 @@ pub struct PacedBody<B> {
     /// How many bytes of the rest wait for the limits.
     waiting: Option<(usize, ByteTickets)>,
     pause: Option<Pin<Box<Sleep>>>,
+    /// When a transfer whose source is silent looks at its account again.
+    next_check: Option<Pin<Box<Sleep>>>,
 }
 
 impl<B: Body<Data = Bytes, Error: Into<BodyError>> + Unpin> PacedBody<B> {
     pub fn new(inner: B, admission: Admission, transfers: &LargeTransfers) -> Self {
         let LargeTransfers { turns, running } = transfers.clone();
-        Self { inner, admission, turns, running, moved: 0, turn: None, rest: Bytes::new(), waiting: None, pause: None }
+        Self {
+            inner,
+            admission,
+            turns,
+            running,
+            moved: 0,
+            turn: None,
+            rest: Bytes::new(),
+            waiting: None,
+            pause: None,
+            next_check: None,
+        }
     }
 
     /// A transfer that is alone leaves the other processors free, and needs no turn.
@@ -65,6 +78,12 @@ impl<B: Body<Data = Bytes, Error: Into<BodyError>> + Unpin> PacedBody<B> {
             ready!(Pin::new(turn).poll(context));
             self.turn = None;
         }
+        Poll::Ready(())
+    }
+
+    fn poll_next_check(&mut self, context: &mut Context<'_>) -> Poll<()> {
+        ready!(self.next_check.get_or_insert_with(|| Box::pin(tokio::time::sleep(MAX_PAUSE))).as_mut().poll(context));
+        self.next_check = None;
         Poll::Ready(())
     }
 
@@ -105,7 +124,12 @@ impl<B: Body<Data = Bytes, Error: Into<BodyError>> + Unpin> Body for PacedBody<B
                     return Poll::Ready(None);
                 }
                 ready!(this.poll_turn(context));
-                match ready!(this.admission.share.enter(|| Pin::new(&mut this.inner).poll_frame(context))) {
+                let Poll::Ready(frame) = this.admission.share.enter(|| Pin::new(&mut this.inner).poll_frame(context))
+                else {
+                    ready!(this.poll_next_check(context));
+                    continue;
+                };
+                match frame {
                     Some(Ok(frame)) => this.rest = frame.into_data().unwrap_or_default(),
                     Some(Err(error)) => return Poll::Ready(Some(Err(error.into()))),
                     None => return Poll::Ready(None),

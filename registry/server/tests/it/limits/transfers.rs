@@ -14,6 +14,8 @@ use crate::support::wait::WAIT_TIMEOUT;
 use crate::support::{Client, content, noise};
 
 const MIB: usize = 1 << 20;
+/// A stalled upload would end anyway after a minute.
+const BEFORE_IDLE_TIMEOUT: Duration = Duration::from_secs(40);
 
 /// Limits the bytes of the robot `ci`, and waits until that is in force. Only a limit of requests shows that.
 async fn slow_down(team: &Team, bandwidth: &str) {
@@ -115,19 +117,26 @@ async fn disabling_an_account_ends_its_download_and_enabling_it_allows_a_new_one
 }
 
 #[tokio::test]
-async fn disabling_an_account_ends_its_upload() {
+async fn disabling_an_account_ends_its_upload_also_if_that_has_stalled() {
+    tokio::join!(disable_during_upload(usize::MAX), disable_during_upload(21));
+}
+
+/// The client sends so many pieces, and then nothing.
+async fn disable_during_upload(pieces: usize) {
     let team = Team::start().await;
     let ci = robot(&team, "ci").await;
     let upload = ci.start_upload("team/app").await;
 
     let (has_begun, mut begun) = tokio::sync::watch::channel(false);
-    let endless = stream::repeat(Bytes::from(content(10_000))).enumerate().then(move |(number, piece)| {
-        has_begun.send_replace(number >= 20);
-        async move {
-            tokio::time::sleep(Duration::from_millis(20)).await;
-            std::io::Result::Ok(piece)
-        }
-    });
+    let endless = stream::repeat(Bytes::from(content(10_000))).take(pieces).chain(stream::pending()).enumerate().then(
+        move |(number, piece)| {
+            has_begun.send_replace(number >= 20);
+            async move {
+                tokio::time::sleep(Duration::from_millis(20)).await;
+                std::io::Result::Ok(piece)
+            }
+        },
+    );
     let sending = ci.request("PATCH", &upload).body(reqwest::Body::wrap_stream(endless)).try_send();
     let disabling = async {
         begun.wait_for(|has_begun| *has_begun).await.unwrap();
@@ -135,6 +144,6 @@ async fn disabling_an_account_ends_its_upload() {
     };
 
     // The client may see the closed connection before it sees the response.
-    let (answer, ()) = tokio::join!(timeout(WAIT_TIMEOUT, sending), disabling);
+    let (answer, ()) = tokio::join!(timeout(BEFORE_IDLE_TIMEOUT, sending), disabling);
     assert!(answer.unwrap().ok().is_none_or(|answer| answer.status == 401));
 }
