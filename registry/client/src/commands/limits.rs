@@ -1,6 +1,6 @@
 //! `roadstead limit`: slows down accounts.
 
-use anyhow::anyhow;
+use anyhow::{anyhow, bail};
 use clap::{ArgGroup, Subcommand};
 
 use super::stored::StoredCommands;
@@ -19,7 +19,7 @@ use roadstead_types::digest::Digest;
 pub(crate) enum LimitCommand {
     #[command(flatten)]
     Common(ResourceCommand<Stored<Limit>>),
-    /// Limit one subject without a file. The limit is named after it, and replaces one of that name
+    /// Limit one subject without a file. The limit is named after it, and keeps a rate that you leave out
     #[command(group(ArgGroup::new("rates").required(true).multiple(true)))]
     Set {
         /// Such as robot:ci, user:alice, 'robot:*' or anonymous.
@@ -52,8 +52,12 @@ impl LimitCommand {
         match self {
             Self::Common(command) => command.run(),
             Self::Set { subject, requests, bandwidth, api } => {
-                let name = name_for(subject.trim());
-                set(&name, &Limit { subjects: vec![subject], requests_per_second: requests, bandwidth }, &api)
+                let subject = subject.trim().to_owned();
+                set(
+                    &name_for(&subject),
+                    &Limit { subjects: vec![subject], requests_per_second: requests, bandwidth },
+                    &api,
+                )
             }
         }
     }
@@ -63,7 +67,18 @@ fn set(name: &str, limit: &Limit, api: &ApiArgs) -> Result<(), Failure> {
     limit.validate().map_err(|why| anyhow!("{why}"))?;
 
     api.run(|client| async move {
-        let applied = client.send(Stored::<Limit>::put(name), limit).await?;
+        let before = match client.call(Stored::<Limit>::get(name)).await {
+            Err(error) if is_not_found(&error) => Limit::default(),
+            found => found?.spec,
+        };
+        if !before.subjects.is_empty() && before.subjects != limit.subjects {
+            bail!("the limit {name} has other subjects; change it with `roadstead limit apply`");
+        }
+
+        let requests_per_second = limit.requests_per_second.or(before.requests_per_second);
+        let bandwidth = limit.bandwidth.clone().or(before.bandwidth);
+        let complete = Limit { subjects: limit.subjects.clone(), requests_per_second, bandwidth };
+        let applied = client.send(Stored::<Limit>::put(name), &complete).await?;
         warn_of_missing_accounts(&client, limit).await;
         api.print(&applied, |applied| print_line(&format!("limit {name} is applied: {}", applied.spec.summary(now()))))
     })
@@ -79,7 +94,8 @@ async fn warn_of_missing_accounts(client: &ApiClient, limit: &Limit) {
 
 /// `robot-ci` for `robot:ci`. Where that loses characters, a hash keeps the names of different subjects apart.
 fn name_for(subject: &str) -> String {
-    let plain = subject.replacen(':', "-", 1);
+    // Words such as `anonymous` cannot be names.
+    let plain = if subject.contains(':') { subject.replacen(':', "-", 1) } else { format!("each-{subject}") };
     let words = plain.split(|character: char| !character.is_ascii_lowercase() && !character.is_ascii_digit());
     let name = format!("{:.50}", words.filter(|word| !word.is_empty()).collect::<Vec<_>>().join("-"));
     if name == plain {

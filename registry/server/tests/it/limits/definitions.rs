@@ -47,7 +47,10 @@ async fn the_command_line_sets_a_limit_and_warns_of_an_account_that_does_not_exi
     cli(&server, "robot create ci --allow team/**=pull", "").unwrap();
     let shown = cli(&server, "limit show robot-ci", "").unwrap();
     assert!(!cli(&server, "limit apply robot-ci -", &shown).unwrap().contains("no account"));
-    assert_has(&cli(&server, "limit list", "").unwrap(), &["robot-ci", "5 requests/s"]);
+
+    cli(&server, "limit set robot:ci --requests 7", "").unwrap();
+    cli(&server, "limit set anonymous --requests 9", "").unwrap();
+    assert_has(&cli(&server, "limit list", "").unwrap(), &["7 requests/s and 20MB/s", "each-anonymous"]);
 }
 
 #[tokio::test]
