@@ -31,8 +31,8 @@ impl Reserve {
     }
 }
 
-/// Where a waiter joins the others of its share.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+/// Where a waiter joins the others of its share. Those of one place are served in the order of their arrival.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Place {
     First,
     Last,

@@ -35,6 +35,7 @@ struct Rank {
 
 struct Waiter<T> {
     ticket: u64,
+    place: Place,
     count: u64,
     wake: T,
 }
@@ -80,11 +81,8 @@ impl<T> Queue<T> {
             if holder.waiters.is_empty() {
                 holder.since = ticket;
             }
-            let waiter = Waiter { ticket, count, wake };
-            match place {
-                Place::First => holder.waiters.push_front(waiter),
-                Place::Last => holder.waiters.push_back(waiter),
-            }
+            let position = holder.waiters.partition_point(|waiter| waiter.place <= place);
+            holder.waiters.insert(position, Waiter { ticket, place, count, wake });
         });
         ticket
     }

@@ -97,9 +97,10 @@ fn a_waiter_can_go_ahead_of_those_of_its_own_share() {
     let running = semaphore.try_acquire(NOISY, 1).unwrap();
     let mut early = waiting(semaphore.acquire(NOISY, 1));
     let mut urgent = waiting(semaphore.acquire_at(Place::First, NOISY, 1));
+    let mut also_urgent = waiting(semaphore.acquire_at(Place::First, NOISY, 1));
 
     drop(running);
-    assert!(poll(&mut early).is_none() && poll(&mut urgent).is_some());
+    assert!(poll(&mut early).is_none() && poll(&mut also_urgent).is_none() && poll(&mut urgent).is_some());
 }
 
 #[test]

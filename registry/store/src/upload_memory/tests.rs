@@ -45,9 +45,10 @@ async fn one_part_may_exceed_the_budget_and_the_next_waits() {
     half.push(buffer(4096)).await.unwrap();
     one.push(buffer(4096)).await.unwrap();
     one.push(buffer(100 * KIB)).await.unwrap();
-    assert!(waits(&mut two, 1).await);
+    // More than the reserve has.
+    assert!(waits(&mut two, KIB).await);
     drop(one);
-    tokio::time::timeout(Duration::from_secs(5), two.push(buffer(1))).await.unwrap().unwrap();
+    tokio::time::timeout(Duration::from_secs(5), two.push(buffer(KIB))).await.unwrap().unwrap();
 }
 
 #[tokio::test]
