@@ -33,7 +33,7 @@ impl StoredPages for Limit {
         },
         Preset {
             title: translated("Each anonymous address", "每個匿名位址"),
-            name: "anonymous",
+            name: "each-anonymous",
             yaml: "{subjects: anonymous, requestsPerSecond: 20, bandwidth: 20Mi}",
         },
     ];
