@@ -1,18 +1,19 @@
 //! [`Turns`]: divides the processors among shares.
 //!
 //! tokio runs tasks in the order in which they become ready, so each step of a request waits for one step of every busy connection. Work
-//! that takes turns waits in a [`FairSemaphore`] instead. Only a few turns are given out in each round of the scheduler, so its queue
-//! stays short.
+//! that takes turns waits in a [`FairSemaphore`] instead. A turn lasts until its step is done, so only a few steps are ready at any time.
 
-use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::future::poll_fn;
+use std::pin::{Pin, pin};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
 
-use tokio::task::JoinHandle;
+use tokio::sync::oneshot;
 
-use crate::{FairSemaphore, Share, processors};
+use crate::{FairSemaphore, Place, Share, processors};
 
-/// With fewer, a processor would be idle while another one gives out the next turn.
-const TURNS_PER_PROCESSOR: u64 = 2;
+/// A turn is passed on if its work has not begun after this time, as in the body of a stalled client.
+const MAX_UNUSED: Duration = Duration::from_millis(2);
 
 /// Cheap to clone.
 #[derive(Clone, Debug)]
@@ -21,23 +22,51 @@ pub struct Turns(FairSemaphore);
 /// Becomes ready when the work may go on.
 #[derive(Debug)]
 #[must_use = "wait for it"]
-pub struct Turn(JoinHandle<()>);
+pub struct Turn(oneshot::Receiver<Unused>);
+
+/// Is dropped when the work of a turn begins.
+type Unused = oneshot::Sender<()>;
 
 impl Default for Turns {
     fn default() -> Self {
-        Self(FairSemaphore::new(TURNS_PER_PROCESSOR * processors()))
+        Self(FairSemaphore::new(processors()))
     }
 }
 
 impl Turns {
-    /// The permit belongs to a task of its own. So a turn that is not polled, as in the body of a stalled client, holds up no others.
     pub fn take(&self, share: Share) -> Turn {
+        self.take_at(Place::Last, share)
+    }
+
+    /// Runs work that has a turn now, and takes another one for each further step. Those come before the new work of its share, since
+    /// others may wait for what it holds.
+    pub async fn keep_taking<F: Future>(&self, share: Share, work: F) -> F::Output {
+        let mut work = pin!(work);
+        let mut is_first = true;
+        let mut turn = None;
+        poll_fn(|context| {
+            if !std::mem::take(&mut is_first) {
+                ready!(Pin::new(turn.get_or_insert_with(|| self.take_at(Place::First, share))).poll(context));
+                turn = None;
+            }
+            work.as_mut().poll(context)
+        })
+        .await
+    }
+
+    /// The permit belongs to a task of its own. The work wakes that task, which therefore runs after the step, on the same thread.
+    fn take_at(&self, place: Place, share: Share) -> Turn {
         let semaphore = self.0.clone();
-        Turn(tokio::spawn(async move {
-            let _permit = semaphore.acquire(share, 1).await;
+        let (give, turn) = oneshot::channel();
+        tokio::spawn(async move {
+            let _permit = semaphore.acquire_at(place, share, 1).await;
+            let (unused, begun) = oneshot::channel();
+            drop(give.send(unused));
+            let _ = tokio::time::timeout(MAX_UNUSED, begun).await;
             // The scheduler first runs the other ready tasks, and looks for new network events.
             tokio::task::yield_now().await;
-        }))
+        });
+        Turn(turn)
     }
 }
 
@@ -77,6 +106,20 @@ mod tests {
         let before = taken.load(Ordering::Relaxed);
         turns.take(Share(2)).await;
         assert!(taken.load(Ordering::Relaxed) - before < 50);
+    }
+
+    #[tokio::test]
+    async fn each_further_step_of_some_work_waits_for_a_turn() {
+        let turns = Turns(FairSemaphore::new(1));
+        let held = turns.0.acquire(Share(2), 1).await;
+        let mut work = pin!(turns.keep_taking(Share(1), tokio::task::yield_now()));
+        for _ in 0..10 {
+            assert!(futures::poll!(&mut work).is_pending());
+            tokio::task::yield_now().await;
+        }
+
+        drop(held);
+        work.await;
     }
 
     #[tokio::test]

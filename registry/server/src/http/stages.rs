@@ -13,6 +13,7 @@ mod meter;
 mod refusal;
 mod resolve;
 
+use std::pin::pin;
 use std::sync::Arc;
 use std::time::Instant;
 
@@ -114,7 +115,17 @@ async fn answer_caller(
     let mut attempt = 1;
     loop {
         let call = login.authenticate(services, request, action, audited).await?;
-        let error = match call.admission.share.scope(dispatch(&call, action, &mut body)).await {
+        let share = call.admission.share;
+        let reply = {
+            let answering = pin!(share.scope(dispatch(&call, action, &mut body)));
+            // The body of a request takes turns itself.
+            if call.admission.takes_turns && request.source.is_safe {
+                services.transfers.turns.keep_taking(share, answering).await
+            } else {
+                answering.await
+            }
+        };
+        let error = match reply {
             Ok(response) => return Ok(admit::pace_response(services, call.admission, response)),
             Err(_) if call.admission.is_revoked() => return Err(denial_error(Denial::Unauthenticated)),
             Err(error) => error,

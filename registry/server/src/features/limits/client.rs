@@ -58,6 +58,8 @@ pub struct Admission {
     pub share: Share,
     /// Whether its bytes are limited at this moment.
     pub is_slowed: bool,
+    /// Whether it belongs to a flood that others suffer from, and so has waited for a turn.
+    pub takes_turns: bool,
     client: Arc<Client>,
     /// [`State::disablings`] at the beginning of the request.
     disablings: u64,
@@ -131,7 +133,7 @@ impl Client {
         }
 
         let share = delegator.map_or(self.key, |delegator| delegator.key);
-        Ok(Admission { share, is_slowed, client: self, disablings })
+        Ok(Admission { share, is_slowed, takes_turns: false, client: self, disablings })
     }
 
     fn with_delegator(self: &Arc<Self>) -> impl Iterator<Item = Arc<Self>> + use<> {

@@ -26,10 +26,14 @@ pub(in crate::http) async fn admit(
 ) -> Result<Admission, ApiError> {
     let client = services.clients.of(caller);
     let share = client.share();
-    if services.dominance.record(share) {
+    let takes_turns = services.dominance.record(share);
+    if takes_turns {
         services.transfers.turns.take(share).await;
     }
-    client.admit(is_counted(caller, action))
+
+    let mut admission = client.admit(is_counted(caller, action))?;
+    admission.takes_turns = takes_turns;
+    Ok(admission)
 }
 
 /// A limit must not keep anybody from logging in, or an administrator from changing it.
