@@ -29,7 +29,7 @@ impl Default for CommandQueue {
 impl CommandQueue {
     /// Waits until a command of this share may be submitted. The permit must be held until the command is applied.
     pub async fn wait(&self, share: Share) -> Option<FairPermit> {
-        let weight = if self.dominance.record(share) { DOMINANT_WEIGHT } else { 1 };
+        let weight = if self.dominance.record(share).is_some_and(|repeats| repeats > 0) { DOMINANT_WEIGHT } else { 1 };
         tokio::time::timeout(MAX_WAIT, self.in_flight.acquire(share, weight)).await.ok()
     }
 }

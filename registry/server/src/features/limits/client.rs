@@ -117,6 +117,11 @@ impl Client {
         self.state().delegator.as_ref().map_or(self.key, |delegator| delegator.key)
     }
 
+    /// About how many requests and transfers of the client run or wait, since each has a reference.
+    pub fn running_requests(self: &Arc<Self>) -> u64 {
+        Arc::strong_count(self) as u64 - 1
+    }
+
     /// Admits a request. One that `is_counted` counts against the limits of the client and of its delegator, and may get 429.
     pub fn admit(self: Arc<Self>, is_counted: bool) -> Result<Admission, ApiError> {
         let mut state = self.state();

@@ -18,6 +18,9 @@ use roadstead_core::push::receive::RequestBody;
 use roadstead_core::request_context::RequestContext;
 use roadstead_protocol::access::caller::Caller;
 
+/// A caller floods a process with so many requests in a row, as cheap ones come, or at the same time, as costly ones do.
+const FLOOD_REQUESTS: u64 = 8;
+
 /// Refuses a request beyond the limit of its caller. A caller that crowds out others waits for a turn, also for that refusal.
 pub(in crate::http) async fn admit(
     services: &Services,
@@ -26,7 +29,8 @@ pub(in crate::http) async fn admit(
 ) -> Result<Admission, ApiError> {
     let client = services.clients.of(caller);
     let share = client.share();
-    let takes_turns = services.dominance.record(share);
+    let floods = |repeats| repeats >= FLOOD_REQUESTS || client.running_requests() >= FLOOD_REQUESTS;
+    let takes_turns = services.dominance.record(share).is_some_and(floods);
     if takes_turns {
         services.transfers.turns.take(share).await;
     }
