@@ -5,24 +5,25 @@ use crate::features::events;
 use crate::records::queue::{self, Item};
 use crate::records::settings;
 use crate::records::tag_history::{Change, TAG_HISTORY_KIND};
-use crate::records::tags::Copied;
-use crate::tables::{RecordsError, Table, Transaction, decode, exists, keys, scan_prefix};
+use crate::records::tags::TagRecord;
+use crate::tables::{RecordsError, Table, Transaction, decode, exists, keys, load, scan_prefix};
 use roadstead_protocol::feature_level::{CHANGES_LEVEL, RELEASE_0_4_LEVEL};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 
 /// Appends a change to the history of a tag, and removes at most two changes beyond the limits of the policy. `before` is where the tag
-/// pointed, with its origin.
+/// pointed, and `replaced` is the record that it had.
 pub fn append(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
     name: &RepositoryName,
     tag: &Tag,
     digest: Option<&Digest>,
-    before: Option<(Digest, Option<Copied>)>,
+    before: Option<Digest>,
+    replaced: Option<TagRecord>,
 ) -> Result<(), RecordsError> {
-    let (before, origin) = before.unzip();
+    let (set_at, origin) = replaced.map(|record| (record.position, record.copied)).unzip();
     let imported = origin.flatten().filter(|origin| origin.replication.is_none() && entry.level >= RELEASE_0_4_LEVEL);
     let prefix = keys::history(name, tag);
     let mut key = prefix.clone();
@@ -40,6 +41,15 @@ pub fn append(
     if stored == 1 {
         return Ok(());
     }
+
+    // Most tags are set once. To look that change up costs a fraction of a scan.
+    if let Some(set_at) = set_at.filter(|at| stored == 2 && stored <= entry.gc.history_count && *at != entry.position) {
+        let only = load::<Change>(transaction, Table::History, &[&prefix[..], &keys::position(set_at)].concat())?;
+        if only.is_some_and(|only| only.time.after(entry.gc.history_age) >= entry.time) {
+            return Ok(());
+        }
+    }
+
     for (key, value) in scan_prefix(transaction, Table::History, &prefix, 2)? {
         let old: Change = decode(Table::History, &value)?;
         let too_many = stored > entry.gc.history_count;

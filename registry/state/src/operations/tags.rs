@@ -105,8 +105,8 @@ pub(super) fn set_with_origin(
     transaction.save(Table::Tags, &keys::tag(name, tag), &new);
     latest::add_tag(transaction, entry, name, tag, before.as_ref(), &new)?;
 
-    let (before, origin) = before.map(|record| (record.digest, record.copied)).unzip();
-    match before {
+    let old = before.as_ref().map(|record| record.digest);
+    match old {
         Some(old) if old == *digest => return Ok(()), // the tag already points at this manifest
         Some(old) => {
             transaction.remove(Table::TagsByDigest, &keys::tag_of(name, &old, tag));
@@ -123,14 +123,7 @@ pub(super) fn set_with_origin(
         }
     }
 
-    features::tag_history::append(
-        transaction,
-        entry,
-        name,
-        tag,
-        Some(digest),
-        before.map(|before| (before, origin.flatten())),
-    )
+    features::tag_history::append(transaction, entry, name, tag, Some(digest), old, before)
 }
 
 pub fn remove(
@@ -159,14 +152,7 @@ pub fn remove(
 
     let due = entry.time.after(entry.gc.history_age);
     queue::push(transaction, due, &Item::History { repository: name.clone(), tag: tag.clone() });
-    features::tag_history::append(
-        transaction,
-        entry,
-        name,
-        tag,
-        None,
-        Some((*digest, before.and_then(|before| before.copied))),
-    )
+    features::tag_history::append(transaction, entry, name, tag, None, Some(*digest), before)
 }
 
 pub fn delete(
