@@ -42,7 +42,7 @@ impl DocumentKind for Policies {
             ),
             "rules.*.subjects": items(1, 100), "rules.*.subjects.*": length(512),
             "rules.*.repositories": items(1, 100), "rules.*.repositories.*": length(255),
-            "rules.*.allow": items(1, 5), "rules.*.deny": items(1, 5),
+            "rules.*.groupsFrom": length(128), "rules.*.allow": items(1, 5), "rules.*.deny": items(1, 5),
             "writeOnce": { "maxItems": 200 },
             "writeOnce.*.repositories": items(1, 100), "writeOnce.*.repositories.*": length(255),
             "writeOnce.*.tags": items(1, 100), "writeOnce.*.tags.*": length(128),

@@ -10,6 +10,7 @@ use strum::VariantArray;
 use super::authorize::{Decision, DecisionReason, Principal, Rules};
 use super::pattern_index::PatternIndex;
 use super::visibility::VisiblePrefixes;
+use crate::permission::pattern::Pattern;
 use crate::permission::policy::{Verb, Verbs};
 
 /// The first rule that allows each verb, and the first that denies it.
@@ -52,7 +53,7 @@ pub struct CompiledRules {
 impl CompiledRules {
     pub fn new(rules: &Rules, principal: &Principal<'_>) -> Self {
         let mut index = PatternIndex::default();
-        let mut add = |pattern, effect: FirstRules| {
+        let mut add = |pattern: &Pattern, effect: FirstRules| {
             if let Some(value) = index.entry(pattern, principal.name) {
                 value.get_or_insert(FirstRules::EMPTY).merge(&effect);
             }
@@ -61,7 +62,7 @@ impl CompiledRules {
         let applying = rules.applying(principal);
         for (number, rule) in applying.values().enumerate() {
             let effect = FirstRules::of(number as u32, rule.allows(), rule.deny);
-            rule.repositories.iter().for_each(|pattern| add(pattern, effect));
+            rule.patterns(principal.groups).iter().for_each(|pattern| add(pattern, effect));
         }
         for grant in principal.grants {
             add(&grant.repositories, FirstRules::of(GRANT, grant.verbs, Verbs::NONE));

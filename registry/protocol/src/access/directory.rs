@@ -66,7 +66,6 @@ fn rules_of<'r>(rules: &'r Rules, subject: &str, groups: &BTreeSet<String>) -> B
 }
 
 impl GetDecidingGroups {
-    /// `{group}` in a pattern of repositories needs no group from LDAP, since their prefix cannot be part of a repository's name.
     pub fn among(&self, rules: &Rules) -> BTreeSet<String> {
         let mut applying = rules_of(rules, &self.subject, &BTreeSet::new());
         let mut deciding = BTreeSet::new();
@@ -78,6 +77,9 @@ impl GetDecidingGroups {
                 deciding.insert(group.clone());
             }
         }
+
+        let fills_a_pattern = |group: &&String| applying.values().any(|rule| rule.component_of(group).is_some());
+        deciding.extend(self.groups.iter().filter(fills_a_pattern).cloned());
         deciding
     }
 }

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use super::authorize::{Principal, Rules};
-use crate::permission::pattern::{Part, Pattern, matches_any, matches_glob};
+use crate::permission::pattern::{Part, Pattern, is_component, matches_any, matches_glob};
 use crate::permission::policy::{Policy, Rule, Verb, Verbs};
 
 /// The repositories on which a caller has some verbs.
@@ -51,7 +51,7 @@ impl ManagedArea {
                 (false, true) => &mut allowed,
                 (false, false) => continue,
             };
-            list.extend(rule.repositories.iter().flat_map(|pattern| fill_in(pattern, principal)));
+            list.extend(rule.patterns(principal.groups).iter().flat_map(|pattern| fill_in(pattern, principal)));
         }
 
         let grants = principal.grants.iter().filter(|grant| grant.verbs.has(verb));
@@ -141,10 +141,7 @@ fn is_covered(patterns: &[Pattern], inner: &Pattern) -> bool {
 
 /// Replaces the variables in a pattern by the names of a caller. One pattern for each group.
 fn fill_in(pattern: &Pattern, principal: &Principal<'_>) -> Vec<Pattern> {
-    // Other names are in no repository name, and `*` would match more than itself.
-    let is_component = |name: &&str| {
-        !name.is_empty() && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b"._-".contains(&b))
-    };
+    let is_component = |name: &&str| is_component(name);
     let named = |name: &str| Part::Text(name.to_owned());
 
     let mut all = vec![Vec::new()];

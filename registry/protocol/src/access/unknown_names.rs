@@ -36,15 +36,27 @@ pub fn assigned_groups<'i>(issuers: impl IntoIterator<Item = &'i Issuer>) -> BTr
 pub fn policy_name_problems(policy: &Policy, assigned: &BTreeSet<String>) -> Vec<Message> {
     let rules = policy.rules.iter().zip(1..);
     let subjects = rules.flat_map(|(rule, number)| rule.subjects.iter().map(move |subject| (number, subject.as_str())));
-    subjects
-        .filter_map(|(number, subject)| {
-            let why = problem(subject, assigned)?;
-            Some(
-                message!("rule {number}: {why}", "規則 {number}：{why}", why)
-                    .naming([format!("rules[{}].subjects", number - 1)]),
-            )
-        })
-        .collect()
+    let of_subjects = subjects.filter_map(|(number, subject)| Some((number, "subjects", problem(subject, assigned)?)));
+
+    let sources = policy.rules.iter().zip(1..).filter_map(|(rule, number)| Some((number, rule.groups_from.as_ref()?)));
+    let of_sources = sources.filter_map(|(number, source)| Some((number, "groupsFrom", source_problem(source)?)));
+
+    let in_rule = |(number, field, why): (usize, &str, Message)| {
+        message!("rule {number}: {why}", "規則 {number}：{why}", why).naming([format!("rules[{}].{field}", number - 1)])
+    };
+    of_subjects.chain(of_sources).map(in_rule).collect()
+}
+
+/// Why no group begins with this text and a colon.
+fn source_problem(source: &str) -> Option<Message> {
+    let kind = source.split(':').next().unwrap_or_default();
+    let is_plain = source.len() <= 128 && !source.ends_with(':') && !source.contains(['*', ' ']);
+    (!is_plain || !is_kind(kind) || has_no_external_groups(kind)).then(|| {
+        message!(
+            "{source:?} gives no groups; write the name of an issuer, or ldap",
+            "{source:?} 不提供任何群組；請填寫簽發者的名稱或 ldap"
+        )
+    })
 }
 
 /// Why nobody can be in a group of this name. `assigned` has the result of [`assigned_groups`].

@@ -28,9 +28,10 @@ impl VisiblePrefixes {
             return Self::all();
         }
         let names = PatternVariables { user: principal.name, groups: principal.groups };
-        let ruled = rules.filter(|rule| rule.allows().has(verb));
+        let allowing = rules.filter(|rule| rule.allows().has(verb));
+        let ruled: Vec<_> = allowing.map(|rule| rule.patterns(principal.groups)).collect();
         let granted = principal.grants.iter().filter(|grant| grant.verbs.has(verb)).map(|grant| &grant.repositories);
-        Self::of_patterns(ruled.flat_map(|rule| &rule.repositories).chain(granted), names)
+        Self::of_patterns(ruled.iter().flat_map(|patterns| patterns.iter()).chain(granted), names)
     }
 
     /// The prefixes under which a limited token can allow `verb`.

@@ -220,11 +220,14 @@ fn of_access(change: &AccessChange) -> Traits {
             row("change_group", ACCESS_LEVEL, Caller).with_content(64 * (add.len() + remove.len()))
         }
         AccessChange::PutPolicy { policy, .. } => {
-            row("put_policy", ACCESS_LEVEL, Caller).with_content(policy_bytes(policy))
+            row("put_policy", ACCESS_LEVEL, Caller)
+                .with_content(policy_bytes(policy))
+                .raised_if(has_groups_from(policy), DRAFT_LEVEL)
         }
         AccessChange::EditPolicy(edit) => {
             row(if edit.after.is_some() { "put_policy" } else { "delete_policy" }, SESSIONS_LEVEL, Caller)
                 .with_content(edit.before.iter().chain(&edit.after).map(policy_bytes).sum())
+                .raised_if(edit.before.iter().chain(&edit.after).any(has_groups_from), DRAFT_LEVEL)
         }
         AccessChange::DeletePolicy { .. } => row("delete_policy", ACCESS_LEVEL, Caller),
         AccessChange::PutQuota { .. } => row("put_quota", ACCESS_LEVEL, Caller),
@@ -425,6 +428,10 @@ fn segment_bytes(segment: &Segment) -> usize {
         SegmentLocation::Object(key) => key.0.len(),
     };
     inline + (segment.length >> 18) as usize // a checksum of four bytes for each MiB
+}
+
+fn has_groups_from(policy: &Policy) -> bool {
+    policy.rules.iter().any(|rule| rule.groups_from.is_some())
 }
 
 fn policy_bytes(policy: &Policy) -> usize {

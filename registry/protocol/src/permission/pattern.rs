@@ -163,6 +163,16 @@ impl Pattern {
         &self.parts
     }
 
+    pub fn has_group(&self) -> bool {
+        self.parts.contains(&Part::Group)
+    }
+
+    /// The pattern with a text in the place of `{group}`.
+    pub(crate) fn with_group(&self, text: &str) -> Self {
+        let part = |part: &Part| if *part == Part::Group { Part::Text(text.to_owned()) } else { part.clone() };
+        Self::of_parts(self.parts.iter().map(part).collect())
+    }
+
     /// Prefixes of all repository names that the pattern can match for a caller: one for each group that `{group}` can stand for.
     pub fn prefixes(&self, names: PatternVariables<'_>) -> Vec<String> {
         let mut prefixes = vec![String::new()];
@@ -214,6 +224,11 @@ impl Pattern {
             }
         }
     }
+}
+
+/// Whether a name can take the place of a variable. Other names are in no repository name, and `*` would match more than itself.
+pub(crate) fn is_component(name: &str) -> bool {
+    !name.is_empty() && name.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b"._-".contains(&b))
 }
 
 fn matches_component(part: &Part, component: &str, names: PatternVariables<'_>) -> bool {

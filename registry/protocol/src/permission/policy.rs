@@ -1,5 +1,6 @@
 //! Verbs, roles, rules and policies, as administrators write them and as the index stores them. Pure.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
@@ -8,7 +9,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use strum::VariantArray;
 
 use super::groups::as_possible;
-use super::pattern::{Pattern, matches_any, matches_glob};
+use super::pattern::{Pattern, is_component, matches_any, matches_glob};
 use roadstead_config::AnonymousAccess;
 use roadstead_config::input::document::{Definition, InKubernetes};
 use roadstead_types::message;
@@ -229,7 +230,7 @@ impl fmt::Debug for SubjectPattern {
 
 impl<'de> Deserialize<'de> for SubjectPattern {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        std::borrow::Cow::<'de, str>::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
+        Cow::<'de, str>::deserialize(deserializer)?.parse().map_err(serde::de::Error::custom)
     }
 }
 
@@ -263,6 +264,10 @@ pub struct Rule {
     #[serde(default, skip_serializing_if = "crate::is_zero")]
     #[schemars(with = "Vec<Verb>")]
     pub deny: Verbs,
+    /// Makes `{group}` stand for the groups from this issuer or from `ldap`: with `corp`, the group `corp:pay` gives `pay`. Without it,
+    /// `{group}` stands for the groups of the registry.
+    #[serde(default, rename = "groupsFrom", skip_serializing_if = "Option::is_none")]
+    pub groups_from: Option<String>,
 }
 
 /// Write-once tags, which are immutable: once created, only callers with `admin` on the repository can move or delete them, and only
@@ -425,6 +430,16 @@ impl Policy {
                     .naming(["role", "allow", "deny"].map(field)),
                 );
             }
+
+            if rule.groups_from.is_some() && !rule.repositories.iter().any(Pattern::has_group) {
+                problems.push(
+                    message!(
+                        "rule {number} has groupsFrom, but no {{group}} in its repositories",
+                        "規則 {number} 有 groupsFrom，但其儲存庫中沒有 {{group}}"
+                    )
+                    .naming(["groupsFrom", "repositories"].map(field)),
+                );
+            }
         }
 
         problems
@@ -435,5 +450,36 @@ impl Rule {
     /// The verbs that the rule allows.
     pub fn allows(&self) -> Verbs {
         self.role.map_or(self.allow, Role::verbs)
+    }
+
+    /// Its patterns for a caller in these groups. With `groups_from`, each group from there has replaced `{group}`.
+    pub fn patterns(&self, groups: &BTreeSet<String>) -> Cow<'_, [Pattern]> {
+        if self.groups_from.is_none() {
+            return Cow::Borrowed(&self.repositories);
+        }
+
+        let components: BTreeSet<_> = groups.iter().filter_map(|group| self.component_of(group)).collect();
+        let filled = |pattern: &Pattern| {
+            if pattern.has_group() {
+                components.iter().map(|component| pattern.with_group(component)).collect()
+            } else {
+                vec![pattern.clone()]
+            }
+        };
+        self.repositories.iter().flat_map(filled).collect()
+    }
+
+    /// What `{group}` stands for because of a group from `groups_from`. In case of doubt a rule denies more, and allows less.
+    pub fn component_of(&self, group: &str) -> Option<String> {
+        let source = format!("{}:", self.groups_from.as_ref()?);
+        let denies = !self.deny.is_empty();
+        if let Some(possible) = as_possible(group) {
+            let may_be_from_there = possible.strip_suffix('*').is_some_and(|start| source.starts_with(start));
+            return (denies && may_be_from_there).then(|| "*".to_owned());
+        }
+
+        let name = group.strip_prefix(&source)?;
+        let name = if denies { name.to_lowercase() } else { name.to_owned() };
+        is_component(&name).then_some(name)
     }
 }

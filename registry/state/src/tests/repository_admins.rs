@@ -24,6 +24,7 @@ fn policy(subject: &str, repositories: &str, role: Role) -> Policy {
         role: Some(role),
         allow: Verbs::NONE,
         deny: Verbs::NONE,
+        groups_from: None,
     };
     Policy { rules: vec![rule], ..Policy::default() }
 }

@@ -56,6 +56,7 @@ pub fn access_commands() -> Vec<Command> {
         role: Some(Role::Delete),
         allow: Verbs::NONE,
         deny: Verbs::NONE,
+        groups_from: None,
     };
     let deny = Rule { role: None, deny: Verbs::of([Verb::Overwrite, Verb::Delete]), ..rule.clone() };
     let policy = AccessPolicy {

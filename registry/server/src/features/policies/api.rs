@@ -14,7 +14,8 @@ use roadstead_api::policies::{NamedPolicy, Policies};
 use roadstead_config::AnonymousAccess;
 use roadstead_core::api_error::{ApiError, bad_request};
 use roadstead_protocol::access::messages::{AccessChange, FindPolicies, GetAccount, ListIssuers, ListPolicies};
-use roadstead_protocol::access::policy::{Policy, PolicyEdit, SubjectPattern};
+use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::access::policy::{Policy, PolicyEdit, Rule, SubjectPattern};
 use roadstead_protocol::access::unknown_names::{SUBJECT_PREFIXES, assigned_groups, policy_name_problems};
 use roadstead_types::message;
 
@@ -112,6 +113,10 @@ async fn check(context: ApiContext<'_>, policy: &Policy) -> Result<Vec<PolicyWar
             .iter()
             .map(|group| PolicyWarning::about(format!("group:{group}"), format!("group:{group} has no members yet"))),
     );
+    warnings.extend(policy.rules.iter().zip(1..).filter_map(|(rule, number)| {
+        let why = unused_groups(rule, |name| issuers.iter().any(|issuer| issuer.name == name))?;
+        Some(PolicyWarning { subject: None, message: format!("rule {number}: {why}") })
+    }));
     if context.everyone >= AnonymousAccess::Push {
         warnings.push(PolicyWarning { subject: None, message: ANONYMOUS_PUSH_WARNING.to_owned() });
     }
@@ -153,6 +158,21 @@ fn unknown_subjects<'a>(
     subjects.iter().copied().filter(is_unknown)
 }
 
+/// Why `{group}` in a rule may not stand for the groups that its author has in mind.
+fn unused_groups(rule: &Rule, is_issuer: impl Fn(&str) -> bool) -> Option<String> {
+    let has_groups = |kind: &str| matches!(kind, "ldap" | "kubernetes") || is_issuer(kind);
+    if let Some(source) = &rule.groups_from {
+        let kind = source.split(':').next().unwrap_or_default();
+        return (!has_groups(kind)).then(|| format!("there is no issuer {kind} yet, so {{group}} stands for nothing"));
+    }
+
+    let names = rule.subjects.iter().map(|subject| subject.as_str().trim_start_matches("group:"));
+    let source = names.filter_map(|name| Some(name.split_once(':')?.0)).find(|kind| has_groups(kind))?;
+    rule.repositories.iter().any(Pattern::has_group).then(|| {
+        format!("{{group}} stands only for groups of the registry; for those from {source}, add `groupsFrom: {source}`")
+    })
+}
+
 /// Accounts that do not exist: probably a typo, or they are created after the policy.
 async fn missing_accounts<'a>(context: ApiContext<'_>, subjects: &BTreeSet<&'a str>) -> Result<Vec<&'a str>, ApiError> {
     let accounts = subjects.iter().filter_map(|subject| {
@@ -192,6 +212,17 @@ async fn empty_groups<'a>(
 #[allow(clippy::unwrap_used)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_rule_for_an_issuer_is_told_how_to_use_its_groups() {
+        let warning = |text: &str| unused_groups(&serde_saphyr::from_str(text).unwrap(), |name| name == "corp");
+        let rule = |subject: &str, rest: &str| format!("{{subjects: ['{subject}'], repositories: ['t/{{group}}/**']{rest}}}");
+
+        assert!(warning(&rule("group:corp:*", "")).unwrap().contains("`groupsFrom: corp`"));
+        assert!(warning(&rule("authenticated", ", groupsFrom: crop")).unwrap().contains("no issuer crop"));
+        assert_eq!(warning(&rule("group:corp:*", ", groupsFrom: corp")), None);
+        assert_eq!(warning(&rule("authenticated", "")), None);
+    }
 
     #[test]
     fn a_subject_with_an_unknown_prefix_is_reported() {

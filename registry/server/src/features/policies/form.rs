@@ -1,6 +1,6 @@
 //! The form of a policy in the web UI.
 
-use crate::web::documents::fields::Input::{OneOf, Rows, SomeOf, Words};
+use crate::web::documents::fields::Input::{OneOf, Rows, SomeOf, Text, Words};
 use crate::web::documents::fields::{Choice, DESCRIPTION, Field, REPOSITORIES, by_default, choice, field, rare};
 use crate::web::documents::resource_form::{Introduction, Preset, ResourceForm};
 use roadstead_api::policies::Policies;
@@ -44,6 +44,8 @@ const RULE: &[Field] = &[
         .hint("Each includes those before it.", "每個角色都包含排在它之前的角色。"),
     rare("allow", "Instead of a role, allow only", "不指定角色，只允許", SomeOf(VERBS)),
     rare("deny", "Instead of a role, deny", "不指定角色，改為拒絕", SomeOf(VERBS)),
+    rare("groupsFrom", "{group} stands for the groups of this issuer", "{group} 代表這個簽發者的群組", Text("corp"))
+        .default_text("the groups of the registry", "registry 的群組"),
 ];
 
 const ROLES: &[Choice] = &[

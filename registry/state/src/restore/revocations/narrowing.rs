@@ -13,8 +13,10 @@ pub(super) struct DeniedGroups(Vec<SubjectPattern>);
 impl DeniedGroups {
     pub fn of(policies: &[(String, Policy)]) -> Self {
         let rules = policies.iter().flat_map(|(_, policy)| &policy.rules).filter(|rule| is_denying(rule));
-        let subjects = rules.flat_map(|rule| &rule.subjects).filter(|subject| subject.as_str().starts_with("group:"));
-        Self(subjects.cloned().collect())
+        let subjects = rules.clone().flat_map(|rule| &rule.subjects);
+        let named = subjects.filter(|subject| subject.as_str().starts_with("group:")).cloned();
+        let in_patterns = rules.filter_map(|rule| format!("group:{}:*", rule.groups_from.as_ref()?).parse().ok());
+        Self(named.chain(in_patterns).collect())
     }
 
     /// The later groups, without those that were joined since and only grant.

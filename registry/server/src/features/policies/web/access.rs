@@ -167,6 +167,7 @@ async fn give(context: PageExtension, Form(form): Form<GiveForm>) -> PageResult 
             role: Some(form.role),
             allow: Verbs::NONE,
             deny: Verbs::NONE,
+            groups_from: None,
         }),
     }
     let mut warnings = edit(context.api(), PolicyEdit { name, before, after: Some(policy) }).await.at("subject")?;
