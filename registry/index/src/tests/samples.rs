@@ -60,6 +60,7 @@ mod replications;
 mod resources;
 mod scans;
 mod sessions;
+mod teams;
 mod uploads;
 
 use access::{access_commands, audit_commands, issuer_commands};

@@ -137,7 +137,7 @@ pub struct GetStandings {
 pub struct Standing {
     /// Such as `robot:ci`. `None` if it is disabled, suspended or deleted.
     pub subject: Option<String>,
-    /// For a robot: the repository administrator who has created it, or the first robot of its chain.
+    /// For a robot: its team, the repository administrator who has created it, or the first robot of its chain.
     pub delegator: Option<Delegator>,
 }
 

@@ -165,6 +165,11 @@ impl Pattern {
     pub fn overlaps(&self, other: &Self) -> bool {
         overlaps(self.parts(), other.parts())
     }
+
+    /// Whether this pattern, which has no variables, matches everything that `inner` can match.
+    pub fn covers(&self, inner: &Self) -> bool {
+        covers(self.parts(), inner.parts())
+    }
 }
 
 /// Compares two patterns part by part. `results[i][j]` is that of the parts from `i` and `j` on.

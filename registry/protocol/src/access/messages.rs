@@ -15,7 +15,8 @@ use serde::{Deserialize, Serialize};
 
 use crate::access::issuer::Issuer;
 use crate::access::managed_by::SetManagedBy;
-use crate::access::quota::Quota;
+use crate::access::quota::{Quota, QuotaPattern};
+use crate::access::team::Team;
 use crate::mirror::{Mirror, MirrorManagedBy};
 use crate::permission::caller::Caller;
 use crate::permission::policy::{Grant, Policy, PolicyEdit, Verb};
@@ -142,6 +143,15 @@ pub enum AccessChange {
     },
     #[serde(rename = "Upkeep")]
     Resource(Box<ResourceChange>),
+    /// Creates or replaces a team, with all that follows from it.
+    PutTeam {
+        name: String,
+        team: Box<Team>,
+    },
+    /// Deletes a team with its robots, policies, webhooks and retention policies.
+    DeleteTeam {
+        name: String,
+    },
 }
 
 /// The kind of an account.
@@ -383,6 +393,9 @@ pub struct ListQuotas {
 pub struct QuotaView {
     pub name: String,
     pub quota: Quota,
+    /// Of a team's quota: the other patterns, which are in its one share too.
+    #[serde(default)]
+    pub further: Vec<QuotaPattern>,
     /// Whether the content that existed before the quota is counted already.
     pub is_counted: bool,
     /// Each share with its bytes and tags.

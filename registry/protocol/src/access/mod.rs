@@ -13,6 +13,7 @@ pub mod messages;
 pub mod pattern_index;
 pub mod protections;
 pub mod quota;
+pub mod team;
 pub mod unknown_names;
 pub mod visibility;
 

@@ -80,6 +80,19 @@ impl QuotaPattern {
         (self.is_tree || components.next().is_none()).then(|| &repository[..end])
     }
 
+    /// Whether it has a `*`, and so can have several shares.
+    pub fn has_wildcard(&self) -> bool {
+        self.parts.contains(&None)
+    }
+
+    /// Whether this pattern has a `*`, and one of its shares is just what `named` matches.
+    pub fn is_default_for(&self, named: &Self) -> bool {
+        let is_same = |(own, other): (&Option<String>, &Option<String>)| own.is_none() || own == other;
+        self.has_wildcard()
+            && (self.is_tree, self.parts.len()) == (named.is_tree, named.parts.len())
+            && self.parts.iter().zip(&named.parts).all(is_same)
+    }
+
     /// The same pattern in the form of those in policies.
     pub fn to_pattern(&self) -> Pattern {
         let part = |part: &Option<String>| Part::Text(part.clone().unwrap_or_else(|| "*".to_owned()));

@@ -8,6 +8,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::issuer::{Issuer, is_issuer_name};
+use super::team;
 use crate::permission::policy::Policy;
 use roadstead_types::message;
 use roadstead_types::message::Message;
@@ -25,6 +26,15 @@ pub fn is_account_name(name: &str) -> bool {
         && !name.contains('/')
         && name.parse::<RepositoryName>().is_ok()
         && !RESERVED_ACCOUNT_NAMES.contains(&name)
+}
+
+pub fn is_team_name(name: &str) -> bool {
+    is_account_name(name) && name.len() <= team::MAX_TEAM_NAME_BYTES
+}
+
+/// Whether this is a valid name of a team's robot, policy, webhook or retention policy.
+pub fn is_team_object_name(name: &str) -> bool {
+    team::split_name(name).is_some_and(|(team, own)| is_team_name(team) && is_account_name(own))
 }
 
 /// The groups that the rules of issuers assign. Those of older issuers may have names that are no longer valid.
@@ -57,6 +67,11 @@ fn source_problem(source: &str) -> Option<Message> {
             "{source:?} 不提供任何群組；請填寫簽發者的名稱或 ldap"
         )
     })
+}
+
+/// Why nobody can have a subject. `assigned` has the result of [`assigned_groups`].
+pub fn subject_problem(subject: &str, assigned: &BTreeSet<String>) -> Option<Message> {
+    problem(subject, assigned)
 }
 
 /// Why nobody can be in a group of this name. `assigned` has the result of [`assigned_groups`].
@@ -124,6 +139,7 @@ fn problem(subject: &str, assigned: &BTreeSet<String>) -> Option<Message> {
     }
 
     let is_possible = match kind {
+        "robot" if team::split_name(name).is_some() => name.split(['*', '+']).all(is_piece),
         "user" | "robot" => is_account_name(name) || (name.contains('*') && name.split('*').all(is_piece)),
         // External groups are named KIND:NAME, with any characters in NAME. `*` can stand for the kind.
         "group" => match name.split_once(['*', ':']) {

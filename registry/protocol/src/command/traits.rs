@@ -219,11 +219,9 @@ fn of_access(change: &AccessChange) -> Traits {
         AccessChange::ChangeGroup { add, remove, .. } => {
             row("change_group", ACCESS_LEVEL, Caller).with_content(64 * (add.len() + remove.len()))
         }
-        AccessChange::PutPolicy { policy, .. } => {
-            row("put_policy", ACCESS_LEVEL, Caller)
-                .with_content(policy_bytes(policy))
-                .raised_if(has_groups_from(policy), DRAFT_LEVEL)
-        }
+        AccessChange::PutPolicy { policy, .. } => row("put_policy", ACCESS_LEVEL, Caller)
+            .with_content(policy_bytes(policy))
+            .raised_if(has_groups_from(policy), DRAFT_LEVEL),
         AccessChange::EditPolicy(edit) => {
             row(if edit.after.is_some() { "put_policy" } else { "delete_policy" }, SESSIONS_LEVEL, Caller)
                 .with_content(edit.before.iter().chain(&edit.after).map(policy_bytes).sum())
@@ -260,6 +258,9 @@ fn of_access(change: &AccessChange) -> Traits {
                 .raised_if(mirror.vanished == Vanished::Recent, DRAFT_LEVEL)
         }
         AccessChange::DeleteMirror { .. } => row("delete_mirror", MIRRORS_LEVEL, Registry),
+        AccessChange::PutTeam { team, .. } => row("put_team", DRAFT_LEVEL, Caller)
+            .with_content(rmp_serde::to_vec_named(team).map_or(0, |bytes| bytes.len())),
+        AccessChange::DeleteTeam { .. } => row("delete_team", DRAFT_LEVEL, Caller).large(),
         AccessChange::Resource(change) => {
             of_resource_change(change).with_content(rmp_serde::to_vec_named(change).map_or(0, |bytes| bytes.len()))
         }

@@ -303,6 +303,13 @@ pub struct ApiCall {
     pub body: Bytes,
 }
 
+/// A request that the operator makes for a namespace of a team. It gets only what the team may do.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct TeamCall {
+    pub team: String,
+    pub call: ApiCall,
+}
+
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ApiReply {
     pub status: u16,

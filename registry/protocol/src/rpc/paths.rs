@@ -33,6 +33,8 @@ pub const TAKE_SNAPSHOT_PATH: &str = "/admin/snapshot";
 pub const ACCEPT_TIME_PATH: &str = "/admin/accept-time";
 pub const RAISE_LEVEL_PATH: &str = "/admin/raise";
 pub const API_RPC_PATH: &str = "/admin/api";
+/// A path of its own, so that a node which knows no teams does not answer as to an administrator.
+pub const TEAM_API_RPC_PATH: &str = "/admin/team-api";
 pub const BACKUP_NOW_PATH: &str = "/admin/backup/now";
 pub const BACKUP_LIST_PATH: &str = "/admin/backup/list";
 /// Asks which backups this process writes.

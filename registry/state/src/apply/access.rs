@@ -4,11 +4,14 @@ use crate::apply::resources;
 use crate::command_error::{CommandError, invalid};
 use crate::entry::Entry;
 use crate::features::access::delegation::MAX_LOOKUP_NAME_BYTES;
-use crate::features::access::{accounts, authors, issuers, keys, managed_by, people, policies, sessions, tokens};
-use crate::features::{audit, mirrors, quotas};
+use crate::features::access::{
+    accounts, authors, issuers, keys, managed_by, people, policies, sessions, team_objects, tokens,
+};
+use crate::features::{audit, mirrors, quotas, teams};
 use crate::tables::Transaction;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::Outcome;
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
 
 pub fn change(
     transaction: &mut Transaction<'_>,
@@ -20,6 +23,9 @@ pub fn change(
         return Err(invalid(format!("a name has {MAX_LOOKUP_NAME_BYTES} bytes at most")));
     }
 
+    if entry.level >= DRAFT_LEVEL {
+        team_objects::check_change(transaction, authors::caller(transaction, entry)?.as_ref(), change)?;
+    }
     authors::record(transaction, entry, change)?;
     managed_by::remove_deleted(transaction, entry, change)?;
 
@@ -56,6 +62,8 @@ pub fn change(
         AccessChange::DeleteMirror { name, managed_by } => {
             mirrors::definitions::delete(transaction, entry, name, managed_by)
         }
+        AccessChange::PutTeam { name, team } => teams::put(transaction, entry, name, team),
+        AccessChange::DeleteTeam { name } => teams::delete(transaction, entry, name),
         AccessChange::Resource(change) => resources::change(transaction, entry, change),
         AccessChange::DeleteExternalUser { subject } => {
             sessions::end_all(transaction, subject, entry.time)?;

@@ -1,7 +1,7 @@
 //! Which permissions each command needs.
 
 use crate::features::access::guard::{ResolvedCaller, resolve_caller};
-use crate::features::access::{delegation, managed, managed_resources};
+use crate::features::access::{delegation, managed, managed_resources, team_objects};
 use crate::features::{relatives, scans};
 use crate::operations::replications::commands::is_importable;
 use crate::operations::{replications, undo};
@@ -284,6 +284,10 @@ fn may_change(
     resolved: &ResolvedCaller,
     change: &AccessChange,
 ) -> Result<Result<(), Denial>, RecordsError> {
+    if let Err(denial) = team_objects::authorize(records, resolved, change)? {
+        return Ok(Err(denial));
+    }
+
     let result = match change {
         AccessChange::SetPassword { account, .. } | AccessChange::DeleteToken { account, .. } => {
             resolved.check_owner(account)
@@ -301,6 +305,8 @@ fn may_change(
         | AccessChange::PutMirror { .. }
         | AccessChange::DeleteMirror { .. }
         | AccessChange::SetManagedBy(_)
+        | AccessChange::PutTeam { .. }
+        | AccessChange::DeleteTeam { .. }
         | AccessChange::PutIssuer { .. }
         | AccessChange::DeleteIssuer { .. } => resolved.check_administrator(),
         AccessChange::Resource(change) => return managed_resources::authorize(records, resolved, change),

@@ -2,10 +2,10 @@
 
 use crate::command_error::{CommandError, invalid};
 use crate::entry::Entry;
+use crate::features::access::team_objects;
 use crate::features::{cache_traffic, gates, notes, replications, retention, statistics, stored, uses, webhooks};
 use crate::operations;
 use crate::tables::{Transaction, encode};
-use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::Outcome;
 use roadstead_protocol::resource::{ResourceChange, is_stored_name};
 use roadstead_protocol::worker::WorkerCommand;
@@ -19,7 +19,7 @@ pub(super) fn change(
     change: &ResourceChange,
 ) -> Result<Outcome, CommandError> {
     let is_put = matches!(change, ResourceChange::PutRetention { .. } | ResourceChange::PutWebhook { .. });
-    if is_put && !change.subject().is_some_and(|name| is_account_name(name)) {
+    if is_put && !team_objects::is_valid_name(transaction, change.subject().map_or("", String::as_str))? {
         return Err(invalid("this cannot be the name of a retention or a webhook"));
     }
 

@@ -166,6 +166,8 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
                 | AccessChange::PutIssuer { .. }
                 | AccessChange::DeleteIssuer { .. }
                 | AccessChange::SetManagedBy(_)
+                | AccessChange::PutTeam { .. }
+                | AccessChange::DeleteTeam { .. }
                 | AccessChange::CreateSetupToken { .. }
                 | AccessChange::SuspendExternalUser { .. }
                 | AccessChange::DeleteExternalUser { .. }
@@ -250,6 +252,8 @@ pub fn names(change: &AccessChange) -> Vec<&String> {
         | AccessChange::DeleteQuota { name }
         | AccessChange::PutIssuer { name, .. }
         | AccessChange::DeleteIssuer { name }
+        | AccessChange::PutTeam { name, .. }
+        | AccessChange::DeleteTeam { name }
         | AccessChange::PutMirror { name, .. }
         | AccessChange::DeleteMirror { name, .. }
         | AccessChange::CreateFirstAdmin { name, .. } => vec![name],

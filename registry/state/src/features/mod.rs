@@ -31,6 +31,7 @@ pub mod statistics;
 pub mod stored;
 pub mod subjects;
 pub mod tag_history;
+pub mod teams;
 pub mod untagged;
 pub mod uses;
 pub mod webhooks;

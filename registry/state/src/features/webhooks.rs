@@ -8,9 +8,11 @@ use crate::records::{deliveries, webhooks};
 use crate::tables::{Table, Transaction};
 use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::delivery::{RecordDeliveries, Resend};
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::webhook::{StoredSecrets, Webhook, WebhookRecord};
 
-const MAX_WEBHOOKS: usize = 100;
+const MAX_WEBHOOKS: usize = 1000;
+const MAX_WEBHOOKS_BELOW_DRAFT: usize = 100;
 
 fn unknown(name: &str) -> CommandError {
     Refusal::WebhookUnknown { name: name.to_owned() }.into()
@@ -39,8 +41,9 @@ pub fn put(
     webhook: &Webhook,
 ) -> Result<Outcome, CommandError> {
     let before = webhooks::get(transaction, name)?;
-    if before.is_none() && webhooks::all(transaction)?.len() >= MAX_WEBHOOKS {
-        return Err(invalid(format!("there can be at most {MAX_WEBHOOKS} webhooks")));
+    let most = if entry.level >= DRAFT_LEVEL { MAX_WEBHOOKS } else { MAX_WEBHOOKS_BELOW_DRAFT };
+    if before.is_none() && webhooks::all(transaction)?.len() >= most {
+        return Err(invalid(format!("there can be at most {most} webhooks")));
     }
     restart(transaction, entry, name, webhook.clone(), before)
 }

@@ -5,7 +5,7 @@ use bytes::Bytes;
 use crate::queries::any_query::{AnyAnswer, AnyQuery};
 use crate::queries::query::{Listed, ListedForCallers, Query, RepositoryQuery};
 use roadstead_protocol::access::messages::{self, AuthorizedQuery};
-use roadstead_protocol::access::{delegation, denial, directory, managed_by};
+use roadstead_protocol::access::{delegation, denial, directory, managed_by, team};
 use roadstead_protocol::rpc::messages::{EncodedQuery, Fault};
 use roadstead_protocol::rpc::server::{decode_call, encode_answer};
 use roadstead_protocol::scan::queries as scan;
@@ -182,6 +182,8 @@ queries! {
         statistics::GetSpace,
         statistics::GetStatistics,
         statistics::PlanPermanentDeletion,
+        team::ListLeftByTeams,
+        team::ListTeams,
         uses::ListClusters,
         uses::ListUsedImages,
         webhook::ListWebhooks,

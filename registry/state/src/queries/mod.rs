@@ -27,5 +27,6 @@ pub mod small_view;
 mod space;
 mod statistics;
 mod suggestions;
+mod teams;
 mod trial;
 mod uses;

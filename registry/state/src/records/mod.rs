@@ -34,6 +34,7 @@ pub(crate) mod statistics;
 pub(crate) mod stored;
 pub(crate) mod tag_history;
 pub(crate) mod tags;
+pub(crate) mod teams;
 pub(crate) mod uploads;
 pub(crate) mod uses;
 pub(crate) mod webhooks;

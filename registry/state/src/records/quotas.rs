@@ -1,10 +1,13 @@
 //! The tables of quotas and of the usage of their shares.
 
+use std::borrow::Cow;
+
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
 
 use crate::tables::{Records, RecordsError, Table, keys, scan_named};
-use roadstead_protocol::access::quota::Quota;
+use roadstead_protocol::access::quota::{Quota, QuotaPattern};
+use roadstead_protocol::access::team;
 use roadstead_types::digest::Digest;
 
 /// The progress of the count of existing content.
@@ -24,6 +27,9 @@ pub struct QuotaRecord {
     pub phase: Phase,
     /// In this phase, all records up to this key are counted.
     pub after: Bytes,
+    /// Of a team's quota: all patterns of the team. They are one share, with the name of the first.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub team: Vec<QuotaPattern>,
 }
 
 /// The usage of a share.
@@ -34,6 +40,21 @@ pub struct Usage {
 }
 
 impl QuotaRecord {
+    pub fn patterns(&self) -> &[QuotaPattern] {
+        if self.team.is_empty() { std::slice::from_ref(&self.quota.repositories) } else { &self.team }
+    }
+
+    /// `None` if the quota does not apply to the repository.
+    pub fn share_of<'r>(&self, repository: &'r str) -> Option<Cow<'r, str>> {
+        let share = self.patterns().iter().find_map(|pattern| pattern.share_of(repository))?;
+        Some(if self.team.len() > 1 { self.quota.repositories.prefix().into() } else { share.into() })
+    }
+
+    /// Whether this is the quota of a team, and takes the place of a share of the default for all teams.
+    pub fn replaces(&self, default: &Self, share: &str) -> bool {
+        self.team.iter().any(|own| default.quota.repositories.is_default_for(own) && own.prefix() == share)
+    }
+
     pub fn has_counted(&self, phase: Phase, key: &[u8]) -> bool {
         self.phase > phase || (self.phase == phase && *key <= *self.after)
     }
@@ -54,6 +75,11 @@ pub fn digest_count_key(id: u64, share: &str, digest: &Digest) -> Vec<u8> {
 /// All quotas, sorted by name.
 pub fn all(records: &dyn Records) -> Result<Vec<(String, QuotaRecord)>, RecordsError> {
     scan_named(records, Table::Quotas, &[], usize::MAX)
+}
+
+/// The quotas of teams, by the names of the teams.
+pub fn of_teams(records: &dyn Records) -> Result<Vec<(String, QuotaRecord)>, RecordsError> {
+    scan_named(records, Table::Quotas, team::subject("").as_bytes(), usize::MAX)
 }
 
 /// The usage of a quota's shares, sorted by name, at most `limit` of them.

@@ -62,7 +62,11 @@ fn put_rules(rules: &serde_json::Value) -> Command {
 
 fn in_groups(groups: &[&str]) -> Caller {
     let groups = groups.iter().map(|group| (*group).to_owned()).collect::<std::collections::BTreeSet<_>>().into();
-    Caller { subject: Some("ldap:bob".into()), groups, ..Caller::anonymous(AnonymousAccess::Nothing, None, Time(START)) }
+    Caller {
+        subject: Some("ldap:bob".into()),
+        groups,
+        ..Caller::anonymous(AnonymousAccess::Nothing, None, Time(START))
+    }
 }
 
 fn pulls(world: &World, groups: &[&str], repository: &str) -> bool {

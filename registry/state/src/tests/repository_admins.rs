@@ -4,6 +4,8 @@ mod clusters;
 pub(super) mod delegation;
 mod never_widens;
 mod stored;
+mod teams;
+mod teams_stay_apart;
 
 use super::*;
 use roadstead_config::AnonymousAccess;

@@ -136,6 +136,8 @@ impl AccessChange {
             | Self::DeleteQuota { .. }
             | Self::PutIssuer { .. }
             | Self::DeleteIssuer { .. }
+            | Self::PutTeam { .. }
+            | Self::DeleteTeam { .. }
             | Self::RenewSession { .. }
             | Self::SetManagedBy(_)
             | Self::DeleteSession { .. }

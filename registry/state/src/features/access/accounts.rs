@@ -4,7 +4,7 @@ use bytes::Bytes;
 
 use crate::command_error::{CommandError, invalid};
 use crate::entry::Entry;
-use crate::features::access::limits;
+use crate::features::access::{limits, team_objects};
 use crate::records::access::accounts::{self, Account};
 use crate::records::access::{counters, tokens};
 use crate::records::settings;
@@ -75,7 +75,8 @@ pub fn replace(
 
 pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutAccount) -> Result<Outcome, CommandError> {
     let most_groups = limits::in_force(transaction)?.groups;
-    if let Some(reason) = problem(put, most_groups) {
+    let is_robot_name = put.kind == AccountKind::Robot && team_objects::is_valid_name(transaction, &put.name)?;
+    if let Some(reason) = problem(put, is_robot_name, most_groups) {
         return Err(invalid(reason));
     }
 
@@ -122,8 +123,8 @@ fn new(kind: AccountKind, created: Time) -> Account {
     }
 }
 
-fn problem(put: &PutAccount, most_groups: usize) -> Option<String> {
-    if !is_account_name(&put.name) {
+fn problem(put: &PutAccount, is_robot_name: bool, most_groups: usize) -> Option<String> {
+    if !is_robot_name && !is_account_name(&put.name) {
         return Some(format!(
             "{:?} cannot be the name of an account: use lower-case letters, digits and single separators (. _ -), at most 64 characters, and none of the words with a meaning of their own (anonymous, authenticated, everyone, oidc, serviceaccount, token)",
             put.name

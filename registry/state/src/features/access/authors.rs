@@ -4,16 +4,18 @@ use crate::command_error::{CommandError, invalid};
 use crate::entry::Entry;
 use crate::features::access::delegation::{self, Action};
 use crate::features::access::guard::{self, ResolvedCaller};
+use crate::features::access::team_objects;
 use crate::records::access::accounts;
 use crate::records::access::authors::{self, Author, Authorship};
 use crate::records::uses;
 use crate::tables::{Records, RecordsError, Table, Transaction};
 use roadstead_protocol::access::delegation::{ObjectKind, ObjectName, Reach};
 use roadstead_protocol::access::messages::{AccessChange, PutToken, SessionIdentity};
+use roadstead_protocol::access::policy::Grant;
 use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 
-/// The most objects of one repository administrator: a fifth of what a registry can have, and a hundredth of its accounts.
+/// The most objects of one repository administrator: a small part of what a registry can have. A team counts as one.
 const MAX_DELEGATED_WEBHOOKS: usize = 20;
 const MAX_DELEGATED_RESOURCES: usize = 20;
 const MAX_DELEGATED_RETENTIONS: usize = 100;
@@ -55,6 +57,20 @@ fn authorship(transaction: &mut Transaction<'_>, entry: &Entry<'_>) -> Result<Au
     Ok(Authorship { author, repository_admins })
 }
 
+/// The same with the team of an object among its bounds.
+fn authorship_of(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    object: &ObjectName,
+    grants: &[Grant],
+) -> Result<Authorship, CommandError> {
+    let mut authorship = authorship(transaction, entry)?;
+    let bounds = &mut authorship.repository_admins;
+    let team = team_objects::bounding_team(transaction, object, grants, !bounds.is_empty())?;
+    bounds.extend(team.filter(|team| !bounds.contains(team)));
+    Ok(authorship)
+}
+
 fn check_depth(repository_admins: &[u64]) -> Result<(), Refusal> {
     if repository_admins.len() <= MAX_DELEGATION_DEPTH {
         return Ok(());
@@ -71,7 +87,11 @@ pub(super) fn repository_admins_of_token(
 ) -> Result<Vec<u64>, CommandError> {
     let repository_admins = match caller(transaction, entry)?.filter(|_| entry.level >= RELEASE_0_3_LEVEL) {
         Some(caller) if caller.check_owner(&put.account).is_ok() => caller.repository_admins().collect(),
-        Some(_) => authorship(transaction, entry)?.repository_admins,
+        Some(_) => {
+            let robot = ObjectName { kind: ObjectKind::Robot, name: put.account.clone() };
+            let grants = delegation::stored_grants(transaction, &robot)?.unwrap_or_default();
+            authorship_of(transaction, entry, &robot, &grants)?.repository_admins
+        }
         None => Vec::new(),
     };
     check_depth(&repository_admins)?;
@@ -105,15 +125,20 @@ pub fn record(
     }
 
     match delegation::target(change) {
-        Some((object, Action::Define(_))) => return define(transaction, entry, &object),
+        Some((object, Action::Define(grants))) => return define(transaction, entry, &object, &grants),
         Some((object, Action::Delete)) => forget(transaction, &object)?,
         Some((_, Action::Operate)) | None => {}
     }
     Ok(Outcome::Done)
 }
 
-fn define(transaction: &mut Transaction<'_>, entry: &Entry<'_>, object: &ObjectName) -> Result<Outcome, CommandError> {
-    let authorship = authorship(transaction, entry)?;
+fn define(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    object: &ObjectName,
+    grants: &[Grant],
+) -> Result<Outcome, CommandError> {
+    let authorship = authorship_of(transaction, entry, object, grants)?;
     check_depth(&authorship.repository_admins)?;
 
     let (most, what) = match object.kind {
@@ -134,12 +159,34 @@ fn define(transaction: &mut Transaction<'_>, entry: &Entry<'_>, object: &ObjectN
         }
     }
 
+    assign(transaction, object, &authorship)?;
+    Ok(Outcome::Done)
+}
+
+pub fn assign(
+    transaction: &mut Transaction<'_>,
+    object: &ObjectName,
+    authorship: &Authorship,
+) -> Result<(), RecordsError> {
     forget(transaction, object)?;
     for id in authorship.all() {
         transaction.save(Table::Settings, &authors::list_key(id, object), object);
     }
-    transaction.save(Table::Settings, &authors::object_key(object.kind, &object.name), &authorship);
-    Ok(Outcome::Done)
+    transaction.save(Table::Settings, &authors::object_key(object.kind, &object.name), authorship);
+    Ok(())
+}
+
+/// Records a new team as an author, and returns its ID. It inherits nothing from a person who once had its subject.
+pub fn enroll_team(transaction: &mut Transaction<'_>, entry: &Entry<'_>, subject: &str) -> Result<u64, RecordsError> {
+    retire(transaction, subject)?;
+    enroll(transaction, entry, &Author { subject: subject.to_owned(), ..Author::default() })
+}
+
+/// Ends a team as an author. Unlike a person, it leaves no reach to the tokens that it has bounded.
+pub fn retire_team(transaction: &mut Transaction<'_>, id: u64, subject: &str) {
+    let last_reach = Some(Reach::default());
+    authors::save(transaction, id, &Author { subject: subject.to_owned(), last_reach, ..Author::default() });
+    transaction.remove(Table::Settings, &authors::subject_key(subject));
 }
 
 fn forget(transaction: &mut Transaction<'_>, object: &ObjectName) -> Result<(), RecordsError> {

@@ -17,6 +17,7 @@ use roadstead_protocol::access::delegation::{ObjectKind, ObjectName, Reach};
 use roadstead_protocol::access::messages::{AccessChange, AccountKind};
 use roadstead_protocol::access::pattern::{Pattern, PatternVariables};
 use roadstead_protocol::access::policy::{Grant, Policy, Rule, Verb, Verbs};
+use roadstead_protocol::access::team;
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::resource::ResourceChange;
 use roadstead_types::repository_name::RepositoryName;
@@ -113,6 +114,8 @@ pub(super) fn target(change: &AccessChange) -> Option<(ObjectName, Action)> {
         | AccessChange::SetManagedBy(_)
         | AccessChange::SuspendExternalUser { .. }
         | AccessChange::DeleteExternalUser { .. }
+        | AccessChange::PutTeam { .. }
+        | AccessChange::DeleteTeam { .. }
         | AccessChange::PutMirror { .. }
         | AccessChange::DeleteMirror { .. } => return None,
     };
@@ -162,7 +165,9 @@ pub fn allows(records: &dyn Records, caller: &ResolvedCaller, change: &AccessCha
     if is_robot && !is_own && (stored.is_some() || !has_bounds) && uses::has_reported(records, &robot(&object.name))? {
         return Ok(false);
     }
-    if is_robot && stored.is_none() && is_name_of_others(records, caller, &object.name)? {
+    // No repository has the name of a team's robot in its own.
+    let is_new_name = stored.is_none() && team::split_name(&object.name).is_none();
+    if is_robot && is_new_name && is_name_of_others(records, caller, &object.name)? {
         return Ok(false);
     }
 

@@ -3,8 +3,10 @@
 use crate::command_error::{CommandError, invalid};
 use crate::entry::Entry;
 use crate::records::access::issuers::IssuerRecord;
+use crate::records::teams;
 use crate::tables::{Records, Table, Transaction, load, scan_keys};
 use roadstead_protocol::access::issuer::{Issuer, check_issuer_name};
+use roadstead_protocol::access::team;
 use roadstead_protocol::command::{Outcome, Refusal};
 
 /// The most issuers. Every process that serves clients caches all of them.
@@ -20,6 +22,10 @@ pub fn put(
     let problems = issuer.problems();
     if !problems.is_empty() {
         return Err(invalid(problems.join("; ")));
+    }
+
+    if name == team::SUBJECT_KIND && !teams::all(transaction)?.is_empty() {
+        return Err(invalid("the subjects of teams begin with team; choose another name for the issuer"));
     }
 
     let before: Option<IssuerRecord> = load(transaction, Table::Issuers, name.as_bytes())?;

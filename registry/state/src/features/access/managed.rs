@@ -3,8 +3,8 @@
 
 use std::collections::BTreeSet;
 
-use crate::features::access::delegation;
 use crate::features::access::guard::ResolvedCaller;
+use crate::features::access::{delegation, team_objects};
 use crate::records::access::accounts::{self, Account};
 use crate::records::access::policies;
 use crate::tables::{Records, RecordsError};
@@ -12,6 +12,7 @@ use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::access::managed_area::ManagedArea;
 use roadstead_protocol::access::messages::{AccessChange, AccountKind, PutAccount};
 use roadstead_protocol::access::policy::{Grant, Verb};
+use roadstead_protocol::access::team;
 
 /// Whether a repository administrator may make a change.
 pub fn allows(
@@ -61,7 +62,9 @@ pub fn allows(
         AccessChange::DeleteAccount { name } => manages_robot(name)?,
         AccessChange::PutToken(put) => manages_robot(&put.account)?,
         AccessChange::DeleteToken { account, .. } => manages_robot(account)?,
+        AccessChange::PutTeam { name, team } => team_objects::may_put(records, repository_admin, name, team)?,
         AccessChange::SetPassword { .. }
+        | AccessChange::DeleteTeam { .. }
         | AccessChange::RecordTokenUse { .. }
         | AccessChange::ChangeGroup { .. }
         | AccessChange::PutQuota { .. }
@@ -93,8 +96,12 @@ fn are_in(area: &ManagedArea, grants: &[Grant], is_own: bool) -> bool {
 }
 
 /// Whether the repository administrator has all that policies allow to a robot of this name. Otherwise its tokens would be a way to get
-/// more.
+/// more. A team bounds its robots from their first moment, so another team cannot take one away by naming it.
 fn covers_robot_permissions(repository_admin: &ResolvedCaller, name: &str) -> bool {
+    if team::split_name(name).is_some() {
+        return true;
+    }
+
     let allowed = repository_admin.rules().allowed_to_robot(&format!("{}:{name}", AccountKind::Robot.into_str()));
     allowed.iter().all(|(verbs, pattern)| verbs.iter().all(|verb| repository_admin.area(verb).contains(pattern)))
 }

@@ -2,15 +2,20 @@
 //! an object cannot claim something that was created later under the same name.
 
 use crate::entry::Entry;
-use crate::tables::{RecordsError, Table, Transaction};
-use roadstead_protocol::access::managed_by::SetManagedBy;
+use crate::tables::{Records, RecordsError, Table, Transaction, load};
+use roadstead_protocol::access::managed_by::{ManagedBy, SetManagedBy};
 use roadstead_protocol::access::messages::AccessChange;
+use roadstead_protocol::access::team::TEAMS;
 use roadstead_protocol::command::Outcome;
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::resource::{ReplicationChange, ResourceChange};
 
 pub fn key(kind: &str, name: &str) -> Vec<u8> {
     format!("{kind}/{name}").into_bytes()
+}
+
+pub fn get(records: &dyn Records, kind: &str, name: &str) -> Result<Option<ManagedBy>, RecordsError> {
+    load(records, Table::ManagedBy, &key(kind, name))
 }
 
 pub fn set(transaction: &mut Transaction<'_>, set: &SetManagedBy) -> Result<Outcome, RecordsError> {
@@ -39,6 +44,7 @@ fn deleted(change: &AccessChange) -> Option<(Vec<&str>, &str)> {
         AccessChange::EditPolicy(edit) if edit.after.is_none() => Some((vec!["policies"], &edit.name)),
         AccessChange::DeleteQuota { name } => Some((vec!["quotas"], name)),
         AccessChange::DeleteIssuer { name } => Some((vec!["issuers"], name)),
+        AccessChange::DeleteTeam { name } => Some((vec![TEAMS], name)),
         AccessChange::Resource(change) => match &**change {
             ResourceChange::DeleteRetention { name } => Some((vec!["retentions"], name)),
             ResourceChange::DeleteWebhook { name } => Some((vec!["webhooks"], name)),
@@ -64,6 +70,7 @@ fn deleted(change: &AccessChange) -> Option<(Vec<&str>, &str)> {
         | AccessChange::EditPolicy(_)
         | AccessChange::PutQuota { .. }
         | AccessChange::PutIssuer { .. }
+        | AccessChange::PutTeam { .. }
         | AccessChange::SetManagedBy(_)
         | AccessChange::PutKey { .. }
         | AccessChange::CreateSetupToken { .. }

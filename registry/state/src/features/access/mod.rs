@@ -13,4 +13,5 @@ pub mod managed_resources;
 pub mod people;
 pub mod policies;
 pub mod sessions;
+pub mod team_objects;
 pub mod tokens;

@@ -5,13 +5,12 @@ use std::ops::ControlFlow;
 use bytes::Bytes;
 
 use crate::command_error::{CommandError, invalid};
-use crate::features::access::limits;
+use crate::features::access::{limits, team_objects};
 use crate::records::access::{counters, policies};
 use crate::records::content_hash::ContentHash;
 use crate::records::settings;
 use crate::tables::{Records, Table, Transaction, encode};
 use roadstead_protocol::access::policy::{Policy, PolicyEdit};
-use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::SCALE_LEVEL;
 
@@ -67,9 +66,14 @@ fn replace(transaction: &mut Transaction<'_>, name: &str, policy: Option<Bytes>)
 }
 
 pub fn put(transaction: &mut Transaction<'_>, name: &str, policy: &Policy) -> Result<Outcome, CommandError> {
-    if !is_account_name(name) {
+    if !team_objects::is_valid_name(transaction, name)? {
         return Err(invalid(format!("{name:?} cannot be the name of a policy")));
     }
+    store(transaction, name, policy)
+}
+
+/// Like [`put`], under any name.
+pub fn store(transaction: &mut Transaction<'_>, name: &str, policy: &Policy) -> Result<Outcome, CommandError> {
     let problems = policy.problems();
     if !problems.is_empty() {
         return Err(invalid(problems.join("; ")));

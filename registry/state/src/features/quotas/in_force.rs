@@ -29,8 +29,10 @@ impl QuotasInForce {
     fn with_index(list: Vec<(String, QuotaRecord)>) -> Self {
         let mut index = PatternIndex::<Vec<usize>>::default();
         for (number, (_, record)) in list.iter().enumerate() {
-            if let Some(numbers) = index.entry(&record.quota.repositories.to_pattern(), None) {
-                numbers.get_or_insert_default().push(number);
+            for pattern in record.patterns() {
+                if let Some(numbers) = index.entry(&pattern.to_pattern(), None) {
+                    numbers.get_or_insert_default().push(number);
+                }
             }
         }
         Self { list, index: Some(index) }

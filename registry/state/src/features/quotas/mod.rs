@@ -6,6 +6,7 @@
 
 mod in_force;
 
+use std::borrow::Cow;
 use std::collections::BTreeMap;
 
 use bytes::Bytes;
@@ -18,7 +19,7 @@ use crate::records::queue::{self, Item};
 use crate::records::quotas::{self, DIGEST_COUNT_KEY, Phase, QuotaRecord, SHARE_USAGE_KEY, Usage};
 use crate::records::{blobs, links, manifests};
 use crate::tables::{Records, RecordsError, Table, Transaction, keys, load, prefix_end, scan_keys};
-use roadstead_protocol::access::quota::Quota;
+use roadstead_protocol::access::quota::{Quota, QuotaPattern};
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_types::digest::Digest;
@@ -28,19 +29,26 @@ use roadstead_types::repository_name::RepositoryName;
 /// Records that one step counts or deletes.
 const QUOTA_STEP_RECORDS: usize = if cfg!(test) { 3 } else { 500 };
 
-/// The quotas that a record of a repository counts for now, each with its share: their count has passed the record's key.
+/// The quotas that a record of a repository counts for now, each with its share: their count has passed the record's key. A default that
+/// a team's quota replaces has no limits, but goes on counting.
 fn counting<'n>(
     records: &dyn Records,
     phase: Phase,
     name: &'n RepositoryName,
     key: &[u8],
-) -> Result<Vec<(String, QuotaRecord, &'n str)>, RecordsError> {
+) -> Result<Vec<(String, QuotaRecord, Cow<'n, str>)>, RecordsError> {
     let Some(quotas) = in_force::in_force(records)? else { return Ok(Vec::new()) };
-    let counting = |(quota, record): &(String, QuotaRecord)| {
-        let share = record.quota.repositories.share_of(name.as_str())?;
-        record.has_counted(phase, key).then(|| (quota.clone(), record.clone(), share))
+    let candidates: Vec<_> = quotas.candidates(name.as_str()).collect();
+
+    let counting = |(quota, record): &&(String, QuotaRecord)| {
+        let share = record.share_of(name.as_str()).filter(|_| record.has_counted(phase, key))?;
+        let mut record = record.clone();
+        if candidates.iter().any(|(_, other)| other.replaces(&record, &share)) {
+            (record.quota.bytes, record.quota.tags) = (None, None);
+        }
+        Some((quota.clone(), record, share))
     };
-    Ok(quotas.candidates(name.as_str()).filter_map(counting).collect())
+    Ok(candidates.iter().filter_map(counting).collect())
 }
 
 /// The quotas of a repository, each with its name and the usage of the repository's share.
@@ -50,7 +58,7 @@ pub fn of_repository(
 ) -> Result<Vec<(String, Quota, Usage)>, RecordsError> {
     let mut found = Vec::new();
     for (quota, record, share) in counting(records, Phase::Links, name, &keys::repository(name))? {
-        let usage = load(records, Table::Usage, &quotas::usage_key(SHARE_USAGE_KEY, record.id, share))?;
+        let usage = load(records, Table::Usage, &quotas::usage_key(SHARE_USAGE_KEY, record.id, &share))?;
         found.push((quota, record.quota, usage.unwrap_or_default()));
     }
     Ok(found)
@@ -65,6 +73,17 @@ pub fn put(
     if !is_account_name(name) {
         return Err(invalid(format!("{name:?} cannot be the name of a quota")));
     }
+    store(transaction, entry, name, quota, Vec::new())
+}
+
+/// Like [`put`], under any name. See [`QuotaRecord::team`].
+pub fn store(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &str,
+    quota: &Quota,
+    team: Vec<QuotaPattern>,
+) -> Result<Outcome, CommandError> {
     if quota.bytes.is_none() && quota.tags.is_none() {
         return Err(invalid("a quota limits bytes, tags or both"));
     }
@@ -72,7 +91,7 @@ pub fn put(
     let before: Option<QuotaRecord> = load(transaction, Table::Quotas, name.as_bytes())?;
     let record = match before {
         // The usage does not depend on the limits.
-        Some(record) if record.quota.repositories == quota.repositories => {
+        Some(record) if record.quota.repositories == quota.repositories && record.team == team => {
             QuotaRecord { quota: quota.clone(), ..record }
         }
         other => {
@@ -88,7 +107,7 @@ pub fn put(
             counters::save(transaction, &access);
 
             queue::push(transaction, entry.time, &Item::CountQuota { name: name.to_owned(), id: entry.position });
-            QuotaRecord { quota: quota.clone(), id: entry.position, phase: Phase::Links, after: Bytes::new() }
+            QuotaRecord { quota: quota.clone(), id: entry.position, phase: Phase::Links, after: Bytes::new(), team }
         }
     };
 
@@ -118,11 +137,11 @@ pub fn add_digest_usage(
     size: u64,
 ) -> Result<(), RecordsError> {
     for (quota, record, share) in counting(transaction, phase, name, &keys::in_repository(name, digest))? {
-        let usage = count_digest(transaction, &record, share, digest, size)?;
+        let usage = count_digest(transaction, &record, &share, digest, size)?;
         if let (Some(usage), Some(most)) = (usage, record.quota.bytes)
             && usage.bytes > most
         {
-            transaction.refuse_entry(exceeded(&quota, share, "bytes", usage.bytes, most));
+            transaction.refuse_entry(exceeded(&quota, &share, "bytes", usage.bytes, most));
         }
     }
     Ok(())
@@ -137,9 +156,9 @@ pub fn has_room(
 ) -> Result<bool, RecordsError> {
     for (_, record, share) in counting(records, Phase::Links, name, &keys::in_repository(name, digest))? {
         let usage: Usage =
-            load(records, Table::Usage, &quotas::usage_key(SHARE_USAGE_KEY, record.id, share))?.unwrap_or_default();
+            load(records, Table::Usage, &quotas::usage_key(SHARE_USAGE_KEY, record.id, &share))?.unwrap_or_default();
         if record.quota.bytes.is_some_and(|most| usage.bytes.saturating_add(size) > most)
-            && records.get(Table::Usage, &quotas::digest_count_key(record.id, share, digest))?.is_none()
+            && records.get(Table::Usage, &quotas::digest_count_key(record.id, &share, digest))?.is_none()
         {
             return Ok(false);
         }
@@ -156,7 +175,7 @@ pub fn remove_digest_usage(
     size: u64,
 ) -> Result<(), RecordsError> {
     for (_, record, share) in counting(transaction, phase, name, &keys::in_repository(name, digest))? {
-        let key = quotas::digest_count_key(record.id, share, digest);
+        let key = quotas::digest_count_key(record.id, &share, digest);
         let references: u64 = load(transaction, Table::Usage, &key)?.unwrap_or_default();
         if references > 1 {
             transaction.save(Table::Usage, &key, &(references - 1));
@@ -165,7 +184,7 @@ pub fn remove_digest_usage(
 
         transaction.remove(Table::Usage, &key);
         if references == 1 {
-            change(transaction, &record, share, |usage| usage.bytes = usage.bytes.saturating_sub(size))?;
+            change(transaction, &record, &share, |usage| usage.bytes = usage.bytes.saturating_sub(size))?;
         }
     }
 
@@ -175,11 +194,11 @@ pub fn remove_digest_usage(
 /// Counts a new tag.
 pub fn add_tag_usage(transaction: &mut Transaction<'_>, name: &RepositoryName, tag: &Tag) -> Result<(), RecordsError> {
     for (quota, record, share) in counting(transaction, Phase::Tags, name, &keys::tag(name, tag))? {
-        let usage = change(transaction, &record, share, |usage| usage.tags += 1)?;
+        let usage = change(transaction, &record, &share, |usage| usage.tags += 1)?;
         if let Some(most) = record.quota.tags
             && usage.tags > most
         {
-            transaction.refuse_entry(exceeded(&quota, share, "tags", usage.tags, most));
+            transaction.refuse_entry(exceeded(&quota, &share, "tags", usage.tags, most));
         }
     }
     Ok(())
@@ -198,11 +217,11 @@ pub fn without_room_for_tags(
     for (name, tags) in growth {
         let mut after = Vec::new();
         for (quota, record, share) in counting(records, Phase::Tags, name, &keys::repository(name))? {
-            let key = quotas::usage_key(SHARE_USAGE_KEY, record.id, share);
+            let key = quotas::usage_key(SHARE_USAGE_KEY, record.id, &share);
             let stored: Usage = load(records, Table::Usage, &key)?.unwrap_or_default();
             let needed = planned.get(&key).copied().unwrap_or(stored.tags).saturating_add_signed(*tags);
             if let Some(most) = record.quota.tags.filter(|most| *tags > 0 && needed > *most) {
-                refused.insert(name.clone(), exceeded(&quota, share, "tags", needed, most).to_string());
+                refused.insert(name.clone(), exceeded(&quota, &share, "tags", needed, most).to_string());
             }
             after.push((key, needed));
         }
@@ -219,7 +238,7 @@ pub fn remove_tag_usage(
     tag: &Tag,
 ) -> Result<(), RecordsError> {
     for (_, record, share) in counting(transaction, Phase::Tags, name, &keys::tag(name, tag))? {
-        change(transaction, &record, share, |usage| usage.tags = usage.tags.saturating_sub(1))?;
+        change(transaction, &record, &share, |usage| usage.tags = usage.tags.saturating_sub(1))?;
     }
     Ok(())
 }
@@ -256,6 +275,24 @@ fn change(
     Ok(usage)
 }
 
+/// The keys that the next step of a count reads: those that begin like one of the quota's patterns.
+fn next_keys(records: &dyn Records, table: Table, record: &QuotaRecord) -> Result<Vec<Vec<u8>>, RecordsError> {
+    let mut prefixes: Vec<_> = record.patterns().iter().map(|pattern| pattern.prefix().into_bytes()).collect();
+    prefixes.sort();
+    prefixes.dedup_by(|next, previous| next.starts_with(previous));
+    let after = if record.after.is_empty() { Vec::new() } else { keys::successor(&record.after) };
+
+    let mut found = Vec::new();
+    for prefix in prefixes {
+        let end = prefix_end(&prefix);
+        let from = prefix.max(after.clone());
+        if found.len() < QUOTA_STEP_RECORDS && (end.is_empty() || from < end) {
+            found.extend(scan_keys(records, table, (&from, &end), QUOTA_STEP_RECORDS - found.len())?);
+        }
+    }
+    Ok(found)
+}
+
 /// One step of the count of existing content.
 pub fn count_step(
     transaction: &mut Transaction<'_>,
@@ -276,13 +313,11 @@ pub fn count_step(
         Phase::Done => return Ok(()),
     };
 
-    let common_prefix = record.quota.repositories.prefix().into_bytes();
-    let from = if record.after.is_empty() { common_prefix.clone() } else { keys::successor(&record.after) };
-    let mut seen = scan_keys(transaction, table, (&from, &prefix_end(&common_prefix)), QUOTA_STEP_RECORDS)?;
-
+    let mut seen = next_keys(transaction, table, &record)?;
     for key in &seen {
         let Some((repository, rest)) = keys::after_repository(key) else { continue };
-        let Some(share) = record.quota.repositories.share_of(repository.as_str()) else { continue };
+        let Some(share) = record.share_of(repository.as_str()) else { continue };
+        let share = share.as_ref();
         if record.phase == Phase::Tags {
             change(transaction, &record, share, |usage| usage.tags += 1)?;
             continue;

@@ -16,10 +16,12 @@ use crate::tables::{Records, RecordsError, Table, Transaction, encode, scan_pref
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::access::pattern::matches_any;
 use roadstead_protocol::command::{Outcome, Refusal};
+use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::retention::{Allowance, CAUSE_PREFIX, ExceededLimit, Mode, Retention, Rules};
 use roadstead_types::repository_name::RepositoryName;
 
-const MAX_RETENTIONS: usize = 500;
+const MAX_RETENTIONS: usize = 3000;
+const MAX_RETENTIONS_BELOW_DRAFT: usize = 500;
 
 /// The retention policies of a repository. Beyond the reach of its author, a retention policy only reports: it deletes nothing, what it has
 /// kept stays, and it has no readers.
@@ -68,10 +70,22 @@ pub fn put(
     if retention.needs_report() && !usage::has_own_report(transaction, entry.time)? {
         return Err(Refusal::RunningUnknown.into());
     }
+    store(transaction, entry, name, retention)
+}
+
+/// Like [`put`]. Without a report of what runs, the retention policy waits for one.
+pub fn store(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &str,
+    retention: &Retention,
+) -> Result<Outcome, CommandError> {
+    let most = if entry.level >= DRAFT_LEVEL { MAX_RETENTIONS } else { MAX_RETENTIONS_BELOW_DRAFT };
     let is_new = retention::get(transaction, name)?.is_none();
-    if is_new && scan_prefix(transaction, Table::Retention, &[DEFINITION_KIND], usize::MAX)?.len() >= MAX_RETENTIONS {
-        return Err(invalid(format!("there can be at most {MAX_RETENTIONS} retentions")));
+    if is_new && scan_prefix(transaction, Table::Retention, &[DEFINITION_KIND], usize::MAX)?.len() >= most {
+        return Err(invalid(format!("there can be at most {most} retentions")));
     }
+
     let value = encode(retention);
     transaction.put(Table::Retention, &retention::key(DEFINITION_KIND, name), value.clone());
     record_change(transaction, entry, name, &value)

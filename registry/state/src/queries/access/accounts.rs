@@ -183,10 +183,20 @@ impl Query for ListQuotas {
         };
 
         let mut found = Vec::new();
+        let mut of_teams = None;
         for (name, record) in wanted {
-            let shares = quotas::usage(records, record.id, self.shares)?;
+            let mut shares = quotas::usage(records, record.id, self.shares)?;
+            if record.quota.repositories.has_wildcard() {
+                let of_teams = match &of_teams {
+                    Some(known) => known,
+                    None => of_teams.insert(quotas::of_teams(records)?),
+                };
+                shares.retain(|(share, _)| !of_teams.iter().any(|(_, team)| team.replaces(&record, share)));
+            }
+
             found.push(QuotaView {
                 name,
+                further: record.team.iter().skip(1).cloned().collect(),
                 quota: record.quota,
                 is_counted: record.phase == quotas::Phase::Done,
                 shares: shares.into_iter().map(|(share, usage)| (share, usage.bytes, usage.tags)).collect(),
@@ -239,7 +249,7 @@ impl Query for GetManagedBy {
     const NAME: &'static str = "get_managed_by";
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        load(records, Table::ManagedBy, &managed_by::key(&self.kind, &self.name))
+        managed_by::get(records, &self.kind, &self.name)
     }
 }
 

@@ -5,6 +5,7 @@ use crate::records::access::{accounts, authors, people};
 use crate::tables::{Records, RecordsError};
 use roadstead_protocol::access::delegation::{Delegator, GetStandings, ObjectKind, Standing};
 use roadstead_protocol::access::messages::{AccountKind, has_own_record};
+use roadstead_protocol::access::team;
 
 impl Query for GetStandings {
     type Answer = Vec<Standing>;
@@ -32,6 +33,10 @@ fn standing(records: &dyn Records, name: &str) -> Result<Standing, RecordsError>
 
 /// The ID of an author is the position of its first object, so the beginning of a chain has the lowest.
 fn delegator(records: &dyn Records, robot: &str) -> Result<Option<Delegator>, RecordsError> {
+    if let Some((name, _)) = team::split_name(robot) {
+        return Ok(Some(Delegator { subject: team::subject(name), account: None }));
+    }
+
     let first = authors::repository_admins_of(records, ObjectKind::Robot, robot)?.into_iter().min();
     let author = first.map(|id| authors::get(records, id)).transpose()?;
     Ok(author.map(|author| Delegator { subject: author.subject.clone(), account: author.account.clone() }))

@@ -26,11 +26,13 @@ use crate::records::access::people::ExternalUser;
 use crate::records::access::sessions::Session;
 use crate::records::access::tokens::Token;
 use crate::records::access::{keys, policies};
+use crate::records::teams::{self, TeamRecord};
 use crate::records::{deliveries, settings};
 use crate::restore::revocations::guards::Guards;
 use crate::tables::{Records, RecordsError, Table, Transaction, decode, scan_named, try_scan_prefix};
 use roadstead_protocol::access::messages::{AccessChange, AuditEntry, GetFirstAdministratorStatus};
 use roadstead_protocol::access::policy::Policy;
+use roadstead_protocol::access::team;
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_4_LEVEL};
 use roadstead_protocol::gate::{EXCEPTIONS, GATES};
 use roadstead_protocol::resource::{ResourceChange, stored_name};
@@ -47,6 +49,7 @@ pub struct LaterAccess {
     people: BTreeMap<String, ExternalUser>,
     policies: BTreeMap<String, Policy>,
     issuers: BTreeMap<String, IssuerRecord>,
+    teams: BTreeMap<String, TeamRecord>,
     authors: Vec<(u64, Author)>,
     webhooks: BTreeMap<String, WebhookRecord>,
     signing_keys: BTreeSet<String>,
@@ -102,6 +105,7 @@ impl LaterAccess {
             people: all(records, Table::People)?,
             policies: all(records, Table::Policies)?,
             issuers: all(records, Table::Issuers)?,
+            teams: teams::all(records)?.into_iter().collect(),
             authors: authors::all(records)?,
             webhooks: ListWebhooks.answer(records)?.into_iter().collect(),
             signing_keys: keys::all(records)?.into_iter().map(|key| key.id).collect(),
@@ -120,6 +124,7 @@ impl LaterAccess {
             || self.people.contains_key(name)
             || self.policies.contains_key(name)
             || self.issuers.contains_key(name)
+            || self.teams.contains_key(name)
             || self.webhooks.contains_key(name)
             || self.guards.has_name(name)
     }
@@ -180,8 +185,9 @@ struct Carrier<'c, 't> {
 }
 
 impl Carrier<'_, '_> {
-    /// Policies come first: their deny rules decide which groups restrict, and a deleted author keeps what they allow it.
+    /// Teams and policies come first: their deny rules decide which groups restrict, and a deleted author keeps what they allow it.
     fn run(&mut self) -> Result<(), CommandError> {
+        self.teams()?;
         self.policies()?;
         self.issuers()?;
         self.accounts()?;
@@ -208,18 +214,43 @@ impl Carrier<'_, '_> {
         Ok(())
     }
 
+    fn teams(&mut self) -> Result<(), CommandError> {
+        for (name, restored) in teams::all(self.transaction)? {
+            let later = self.later.teams.get(&name).filter(|later| later.id == restored.id);
+            if self.exempt.contains(&name) {
+                // The objects that were deleted with a revived team come back with it.
+                let objects = authors::objects(self.transaction, restored.id, None)?;
+                self.exempt.extend(objects.into_iter().filter(|_| later.is_none()).map(|object| object.name));
+                continue;
+            }
+
+            match later.and_then(|later| narrowing::team(&restored.team, &later.team)) {
+                None => self.delete("team", &name, &AccessChange::DeleteTeam { name: name.clone() })?,
+                Some(narrowed) if narrowed == restored.team => {}
+                Some(narrowed) => {
+                    features::teams::put(self.transaction, &self.entry, &name, &narrowed)?;
+                    self.lines.push(format!("team {name}: has lost members or repositories"));
+                }
+            }
+        }
+        Ok(())
+    }
+
     fn policies(&mut self) -> Result<(), CommandError> {
         let restored = self.restored::<Policy>(Table::Policies)?;
         let names: BTreeSet<_> = restored.keys().chain(self.later.policies.keys()).cloned().collect();
 
-        for name in &names - &self.exempt {
+        for name in (&names - &self.exempt).into_iter().filter(|name| team::of_subject(name).is_none()) {
             let Some(narrowed) = narrowing::policy(restored.get(&name), self.later.policies.get(&name)) else {
                 continue;
             };
             if narrowed.rules.is_empty() && narrowed.write_once.is_empty() && !self.later.policies.contains_key(&name) {
                 self.delete("policy", &name, &AccessChange::DeletePolicy { name: name.clone() })?;
             } else {
-                features::access::policies::put(self.transaction, &name, &narrowed)?;
+                // A team's policy that only the later state has is no object of a restored team.
+                let is_new = !restored.contains_key(&name);
+                let name = if is_new { name.replace('+', ".") } else { name };
+                features::access::policies::store(self.transaction, &name, &narrowed)?;
                 self.lines.push(format!("policy {name}: allows less or denies more"));
             }
         }

@@ -6,6 +6,8 @@ use crate::records::access::accounts::Account;
 use crate::records::access::people::ExternalUser;
 use roadstead_protocol::access::groups::Groups;
 use roadstead_protocol::access::policy::{Policy, Rule, SubjectPattern};
+use roadstead_protocol::access::team::Team;
+use roadstead_protocol::retention::Retention;
 
 /// The subjects of all rules that deny something to a group. Joining such a group is a loss.
 pub(super) struct DeniedGroups(Vec<SubjectPattern>);
@@ -82,6 +84,21 @@ pub(super) fn person(
         (narrowed.groups != restored.groups, "groups changed"),
     ]);
     (narrowed, losses)
+}
+
+/// The repositories that both versions have, and the later members if one has lost something. `None` if no repository is left.
+pub(super) fn team(restored: &Team, later: &Team) -> Option<Team> {
+    let mut repositories = restored.repositories.clone();
+    repositories.retain(|pattern| later.contains(pattern));
+    let narrowed = later.repositories.iter().filter(|pattern| restored.contains(pattern));
+    let added: Vec<_> =
+        narrowed.filter(|pattern| !repositories.iter().any(|own| own.covers(pattern))).cloned().collect();
+    repositories.extend(added);
+
+    let has_lost = restored.members.iter().any(|members| !later.members.contains(members));
+    let members = if has_lost { &later.members } else { &restored.members }.clone();
+    let retention = restored.retention.clone().map(|own| Retention { repositories: repositories.clone(), ..own });
+    (!repositories.is_empty()).then(|| Team { repositories, members, retention, ..restored.clone() })
 }
 
 /// The deny and write-once rules of both versions, and the restored allow rules. If one of those is gone, the later ones replace them

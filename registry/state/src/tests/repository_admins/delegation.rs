@@ -48,8 +48,13 @@ pub(super) fn lead(name: &str) -> Command {
     access(AccessChange::PutAccount(PutAccount { groups, ..PutAccount::of(name, AccountKind::User, true) }))
 }
 
-/// A user, or `robot/token`.
+/// A user, `robot/token`, or `team:NAME` for a namespace of that team.
 pub fn caller(who: &str) -> Caller {
+    let nobody = Caller::anonymous(AnonymousAccess::Nothing, None, Time(START));
+    if who.starts_with("team:") {
+        return Caller { subject: Some(who.to_owned()), ..nobody };
+    }
+
     let (kind, account, by) = match who.split_once('/') {
         Some((robot, id)) => ("robot", robot, CredentialKind::Token(id.into())),
         None => ("user", who, CredentialKind::Word),
@@ -57,7 +62,7 @@ pub fn caller(who: &str) -> Caller {
     Caller {
         subject: Some(format!("{kind}:{account}")),
         proof: Some(AccountCredentials { account: account.into(), by }),
-        ..Caller::anonymous(AnonymousAccess::Nothing, None, Time(START))
+        ..nobody
     }
 }
 
@@ -89,7 +94,7 @@ impl World {
         self.apply(&Proposal { who, ..self.proposal(Command::OnBehalf(Box::new(OnBehalf { caller, command }))) })
     }
 
-    fn can(&self, who: &str, verb: Verb, repository: &str) -> bool {
+    pub(super) fn can(&self, who: &str, verb: Verb, repository: &str) -> bool {
         let allowed = self.ask(Allowed { caller: caller(who), wanted: vec![(name(repository), Verbs::of([verb]))] });
         allowed.is_ok_and(|allowed| allowed[0].1.has(verb))
     }
