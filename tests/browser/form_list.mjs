@@ -72,6 +72,7 @@ const documents = {
   webhooks: [(name, variant) => ({ url: otherUrl, repositories: [`${name}/${variant}`] }), "spec.repositories", "NAME/typed", "Not/A//Pattern"],
   gates: [(name, variant) => ({ repositories: [`${name}/${variant}`], mode: "Report", vulnerabilities: { severity: "high" } }), "spec.repositories", "NAME/typed", "Not/A//Pattern"],
   exceptions: [(name, variant) => ({ advisory: "CVE-2099-0009", repositories: [name], reason: variant, expires: nextMonth }), "spec.expires", nextMonth.replace(/..$/, "28T12:00:00Z"), "2020-01-01"],
+  teams: [(name, variant) => ({ description: variant, repositories: [`teams/${name}/**`] }), "spec.quota.bytes", "5Gi", "much"],
   limits: [(name, variant) => ({ subjects: [`robot:${name}-${variant}*`], requestsPerSecond: 100 }), "spec.requestsPerSecond", "250", "0"],
 };
 const put = (kind, variant = "first") => (name) => api("PUT", `${kind}/${name}`, documents[kind][0](name, variant));

@@ -246,6 +246,7 @@ const pages = [
   "/-/past/team/app",
   "/-/robots",
   "/-/groups",
+  "/-/teams",
   "/-/policies",
   "/-/issuers",
   "/-/quotas",

@@ -46,6 +46,7 @@ pub mod selection;
 pub mod statistics;
 pub mod status;
 pub mod stored;
+pub mod teams;
 pub mod text;
 pub mod tokens;
 pub mod unreferenced;
@@ -95,6 +96,7 @@ pub type AllEndpoints = endpoint::list![
     resource::Endpoints<quotas::Quotas>,
     resource::Endpoints<replications::Replications>,
     resource::Endpoints<retention::Retentions>,
+    resource::Endpoints<teams::Teams>,
     resource::Endpoints<webhooks::Webhooks>,
     resource::Endpoints<stored::Stored<exceptions::Exception>>,
     resource::Endpoints<stored::Stored<gates::Gate>>,

@@ -9,6 +9,7 @@ use crate::endpoint::endpoints;
 use crate::limits::LIMITS;
 use crate::parameters::{ParameterError, Value};
 use roadstead_protocol::access::managed_by::ManagedBy;
+use roadstead_protocol::access::team::TEAMS;
 use roadstead_protocol::gate::{EXCEPTIONS, GATES};
 
 endpoints! {
@@ -57,6 +58,6 @@ impl Value for ManagedKind {
     fn choices() -> Vec<&'static str> {
         let kinds =
             ["users", "robots", "policies", "quotas", "issuers", "retentions", "webhooks", "releases", "replications"];
-        [&kinds[..], &[EXCEPTIONS, GATES, LIMITS]].concat()
+        [&kinds[..], &[EXCEPTIONS, GATES, LIMITS, TEAMS]].concat()
     }
 }

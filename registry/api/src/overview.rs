@@ -47,7 +47,7 @@ pub struct Finding {
     pub critical: bool,
 }
 
-// The commands of the previous release cannot read an answer with a further kind.
+// The commands of the previous release cannot read an answer with a further kind. So one needs a feature that they lack, too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "camelCase")]
 pub enum FindingKind {
@@ -61,6 +61,7 @@ pub enum FindingKind {
     FullQuota,
     WaitingRetention,
     ExpiringRobot,
+    WithoutTeam,
     NoImage,
     NoBackup,
     LowFeatureLevel,
@@ -98,6 +99,7 @@ pub fn describe(Finding { kind, name, critical, .. }: &Finding) -> (Translated, 
         FindingKind::ExpiringRobot => {
             ("A robot or its last token expires", "機器人帳號或其最後的權杖到期", "/-/robots/{}")
         }
+        FindingKind::WithoutTeam => ("Images were left without a team", "有映像檔已不屬於任何團隊", "/-/teams"),
         FindingKind::NoImage => ("There is no image", "尚無映像檔", "/"),
         FindingKind::NoBackup => ("There is no recent backup", "沒有近期的備份", "/-/registry"),
         FindingKind::LowFeatureLevel => {

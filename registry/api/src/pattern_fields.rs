@@ -10,6 +10,7 @@ use crate::patterns::{HasPatterns, WrittenPattern};
 use crate::quotas::QuotaBody;
 use crate::replications::ReplicationBody;
 use crate::retention::RetentionBody;
+use crate::teams::TeamBody;
 use crate::webhooks::WebhookBody;
 use roadstead_protocol::access::issuer::Issuer;
 use roadstead_protocol::access::pattern::Pattern;
@@ -76,6 +77,22 @@ impl HasPatterns for RetentionBody {
         all.extend(list("keep", &Tags, &self.keep));
         for (at, rule) in self.remove.iter().enumerate() {
             all.extend(list(&format!("remove[{at}].tags"), &Tags, &rule.tags));
+        }
+        all
+    }
+}
+
+impl HasPatterns for TeamBody {
+    fn written_patterns(&self) -> Vec<WrittenPattern<'_>> {
+        let mut all = list("repositories", &Repositories, &self.repositories);
+        for (at, members) in self.members.iter().enumerate() {
+            all.extend(list(&format!("members[{at}].subjects"), &Names, &members.subjects));
+        }
+
+        let Some(retention) = &self.retention else { return all };
+        all.extend(list("retention.keep", &Tags, &retention.keep));
+        for (at, rule) in retention.remove.iter().enumerate() {
+            all.extend(list(&format!("retention.remove[{at}].tags"), &Tags, &rule.tags));
         }
         all
     }

@@ -19,6 +19,7 @@ impl Resource for Policies {
     const NOUN: &str = "policy";
     const PLURAL: &str = "policies";
     const REPOSITORY_ADMINS: RepositoryAdminAccess = RepositoryAdminAccess::Write;
+    const CAN_BE_OF_TEAM: bool = true;
     const PUT: &str = "Creates or replaces a policy. The response has warnings about likely mistakes.";
     const DELETE: &str = "Deletes a policy. Its rules are no longer in force.";
     const SAMPLE: &str = "\

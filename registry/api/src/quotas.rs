@@ -54,6 +54,9 @@ pub struct QuotaBody {
 pub struct NamedQuota {
     pub name: String,
     pub repositories: String,
+    /// Of a team's quota: its other repositories, which count for the same share.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub further_repositories: Vec<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bytes: Option<u64>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
@@ -103,6 +106,7 @@ impl From<QuotaView> for NamedQuota {
         Self {
             name: view.name,
             repositories: view.quota.repositories.as_str().to_owned(),
+            further_repositories: view.further.iter().map(|pattern| pattern.as_str().to_owned()).collect(),
             bytes: view.quota.bytes,
             tags: view.quota.tags,
             counted: view.is_counted,

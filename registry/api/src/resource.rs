@@ -18,6 +18,8 @@ pub trait Resource: Clone + Debug + Send + Sync + 'static {
     /// The segment of the path, and the field of the list, such as `policies`.
     const PLURAL: &'static str;
     const REPOSITORY_ADMINS: RepositoryAdminAccess;
+    /// Whether an object can belong to a team. Its name then begins with that of the team, as in `shop+cleanup`.
+    const CAN_BE_OF_TEAM: bool = false;
     /// What `PUT` and `DELETE` do, for the description.
     const PUT: &'static str;
     const DELETE: &'static str;

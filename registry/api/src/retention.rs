@@ -28,6 +28,7 @@ impl Resource for Retentions {
     const NOUN: &str = "retention";
     const PLURAL: &str = "retentions";
     const REPOSITORY_ADMINS: RepositoryAdminAccess = RepositoryAdminAccess::Write;
+    const CAN_BE_OF_TEAM: bool = true;
     const PUT: &str = "Creates or replaces a retention.";
     const DELETE: &str =
         "Deletes a retention. The deletions that it has announced do not happen, and its `keep` no longer protects.";

@@ -30,6 +30,7 @@ impl Resource for Webhooks {
     const NOUN: &str = "webhook";
     const PLURAL: &str = "webhooks";
     const REPOSITORY_ADMINS: RepositoryAdminAccess = RepositoryAdminAccess::Write;
+    const CAN_BE_OF_TEAM: bool = true;
     const PUT: &str = "Creates a webhook, which gets the events from now on, or changes and enables it.";
     const DELETE: &str = "Deletes a webhook with its pending events and its failures.";
     const SAMPLE: &str = "\

@@ -26,6 +26,7 @@ mod shell_help;
 mod statistics;
 mod status;
 mod stored;
+mod teams;
 mod uses;
 mod webhooks;
 pub mod without_server;
@@ -40,6 +41,7 @@ use crate::api::ApiArgs;
 use crate::api::login;
 use crate::resource::ResourceCommand;
 use roadstead_api::issuers::Issuers;
+use roadstead_api::teams::Teams;
 use roadstead_config::input::text::is_secret_content;
 use roadstead_config::secrets::{HIDDEN_SECRET, SECRET_KEYS};
 use roadstead_protocol::version::version_line;
@@ -55,6 +57,9 @@ struct Cli {
 
 #[derive(Debug, Subcommand)]
 enum ClientCommand {
+    /// Give a team its repositories, members, quota and retention in one document.
+    #[command(subcommand)]
+    Team(ResourceCommand<Teams>),
     /// Manage users and their passwords.
     #[command(subcommand)]
     User(accounts::UserCommand),
@@ -229,6 +234,7 @@ pub fn parse<T: FromArgMatches>(matches: &ArgMatches) -> T {
 
 fn dispatch(verb: ClientCommand, server: &ServerCommands) -> Result<(), Failure> {
     match verb {
+        ClientCommand::Team(verb) => verb.run(),
         ClientCommand::User(verb) => accounts::user(verb),
         ClientCommand::Robot(verb) => accounts::robot(verb),
         ClientCommand::Group(verb) => accounts::group(verb),

@@ -15,6 +15,8 @@ pub static GUIDES: &[Guide] = &[
     guide!("how-to/first-administrator", "login"),
     guide!("how-to/see-what-needs-attention", "overview"),
     guide!("how-to/users-and-access", "users", "groups"),
+    guide!("how-to/add-a-team", "teams"),
+    guide!("how-to/serve-your-team"),
     guide!("how-to/credentials", "robots", "account"),
     guide!("how-to/policies", "policies", "access"),
     guide!("how-to/immutable-tags"),

@@ -6,6 +6,7 @@ use crate::mirrors::MirrorBody;
 use crate::quotas::QuotaBody;
 use crate::replications::ReplicationBody;
 use crate::retention::RetentionBody;
+use crate::teams::TeamBody;
 use crate::webhooks::WebhookBody;
 use roadstead_protocol::access::issuer::Issuer;
 use roadstead_protocol::access::messages::{AccessChange, AccountExpiry, PutAccount, PutToken};
@@ -46,6 +47,7 @@ pub fn describe_change(change: &AccessChange) -> Option<String> {
             vec![format!("by {managed_by}"), json(&MirrorBody::of(mirror))]
         }
         AccessChange::DeleteMirror { managed_by, .. } => vec![format!("by {managed_by}")],
+        AccessChange::PutTeam { team, .. } => vec![json(&TeamBody::of(team))],
         AccessChange::Resource(change) => resource(change).into_iter().collect(),
         AccessChange::CreateSetupToken { expires, .. } => vec![format!("expires {}", time::rfc3339(*expires))],
         AccessChange::DeleteAccount { .. }
@@ -53,6 +55,7 @@ pub fn describe_change(change: &AccessChange) -> Option<String> {
         | AccessChange::DeletePolicy { .. }
         | AccessChange::DeleteQuota { .. }
         | AccessChange::DeleteIssuer { .. }
+        | AccessChange::DeleteTeam { .. }
         | AccessChange::PutKey { .. }
         | AccessChange::CreateFirstAdmin { .. }
         | AccessChange::PutSession(_)

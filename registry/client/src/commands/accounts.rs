@@ -316,9 +316,10 @@ async fn set_password(client: &ApiClient, name: String, password: String) -> any
 pub(crate) fn robot(verb: RobotCommand) -> Result<(), Failure> {
     match verb {
         RobotCommand::Create { name, fields, api } => {
-            let new = NewAccount { name: name.clone(), password: None, change: fields.fields() };
+            let new = NewAccount { name, password: None, change: fields.fields() };
             api.run(|client| async move {
-                client.send(CreateAccount { kind: Robot }, &new).await?;
+                // The robot of a team gets the name of that team before its own.
+                let name = client.send(CreateAccount { kind: Robot }, &new).await?.name;
                 let done = format!("created the robot, but not its token; run `roadstead robot rotate {name}`");
                 issue(&client, (Robot, name), &NewToken::default(), api.json).await.map_err(|error| error.context(done))
             })

@@ -10,7 +10,7 @@ const GROUPS: [(&str, &str); 7] = [
     ("Login commands", "login logout whoami"),
     ("Image commands", "search repository tag image du pulls uses events note promote release undo export import"),
     ("Security commands", "vulnerabilities affected sbom scan check gate exception"),
-    ("Access commands", "user robot group token session person policy issuer limit audit refusals"),
+    ("Access commands", "team user robot group token session person policy issuer limit audit refusals"),
     ("Automation commands", "retention webhook mirror replication quota"),
     ("Server commands", "serve scanner overview status traffic config backup restore scrub index certificates"),
     ("Other commands", "completions man-pages credential-provider"),
@@ -49,6 +49,7 @@ gate apply prod gate.yaml
 exception add CVE-2021-44228 --repository 'prod/**' --expires 30d --reason unreachable
 exception import app.openvex.json --repository 'prod/**'
 scanner --url registry.example.com --database ghcr.io/aquasecurity/trivy-db:2
+team apply shop team.yaml
 user create alice --administrator
 token create --expires 90d
 policy apply team policy.yaml

@@ -108,7 +108,7 @@ fn rows(quota: &NamedQuota) -> impl Iterator<Item = [String; 5]> {
     let status = if quota.counted { "enforced" } else { "still counting; not enforced yet" };
     let limits = [
         quota.name.clone(),
-        quota.repositories.clone(),
+        [std::slice::from_ref(&quota.repositories), &quota.further_repositories].concat().join(", "),
         limit(quota.bytes.map(display_size)),
         limit(quota.tags.map(|tags| tags.to_string())),
         status.to_owned(),

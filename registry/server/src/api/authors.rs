@@ -1,7 +1,8 @@
 //! The authors of objects in answers of the API, and what a repository administrator may see and do with objects.
 
-use super::{ApiContext, RequestOrigin};
+use super::ApiContext;
 use roadstead_core::api_error::ApiError;
+use roadstead_core::request_context::denied;
 use roadstead_index::IndexError;
 use roadstead_protocol::access::delegation::{
     Authored, CheckDelegation, GetAuthors, ListAuthorless, ObjectKind, ObjectName,
@@ -33,9 +34,8 @@ impl ApiContext<'_> {
 
     /// Refuses a change by which a repository administrator would get more than it has.
     pub(crate) async fn check_delegation(&self, change: &AccessChange) -> Result<(), IndexError> {
-        if let (RequestOrigin::Client(request), Some(_)) = (self.by, self.area) {
-            let check = CheckDelegation { caller: request.caller.clone(), change: change.without_secrets() };
-            request.query_authorized(check).await?;
+        if let (Some(caller), Some(_)) = (self.caller(), self.area) {
+            self.index.query(CheckDelegation { caller, change: change.without_secrets() }).await?.map_err(denied)?;
         }
         Ok(())
     }

@@ -77,7 +77,8 @@ impl<R: ResourceHandler> Handler for Put<R> {
 
     async fn handle(self, context: ApiContext<'_>, spec: R::Spec) -> ApiResult<R::Object> {
         context.check_patterns(&spec).await?;
-        R::store(context, &self.name, spec).await
+        let name = context.stored_name::<R>(&self.name, &spec).await?;
+        R::store(context, &name, spec).await
     }
 }
 

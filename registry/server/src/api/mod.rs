@@ -11,6 +11,7 @@ pub(crate) mod open_registry;
 pub mod operation;
 mod patterns;
 mod policies;
+mod teams;
 
 use std::collections::BTreeSet;
 use std::fmt::Display;
@@ -32,23 +33,27 @@ use roadstead_protocol::access::caller::{AccountCredentials, Caller, CredentialK
 use roadstead_protocol::access::delegation::{ObjectKind, ObjectName, Reach, RepositoryAdmin};
 use roadstead_protocol::access::managed_area::ManagedArea;
 use roadstead_protocol::access::messages::{
-    AccessChange, AccountKind, AccountView, Allowed, GetRepositoryAdmin, ListAccounts, RequestedPermission,
+    AccessChange, AccountKind, AccountView, Allowed, Authorize, AuthorizedQuery, GetRepositoryAdmin, ListAccounts,
+    RequestedPermission,
 };
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::{Verb, Verbs};
-use roadstead_protocol::command::{Command, Outcome, Refusal};
+use roadstead_protocol::command::{Command, OnBehalf, Outcome, Refusal};
 use roadstead_protocol::query::GetStatus;
 use roadstead_protocol::resource::ResourceChange;
 use roadstead_store::Store;
 use roadstead_types::message;
 use roadstead_types::message::Message;
 use roadstead_types::repository_name::RepositoryName;
+pub(crate) use teams::check_object_name;
 
 /// The origin of a request.
 #[derive(Clone, Copy, Debug)]
 pub enum RequestOrigin<'a> {
     /// An administrator with shell access to the host or an administrator certificate. All operations are allowed.
     HostAdministrator,
+    /// The operator, for a namespace of the team that is this caller. Only the operations in [`teams::is_for_namespaces`] have it.
+    Team(&'a Caller),
     Client(&'a RequestContext),
 }
 
@@ -92,6 +97,10 @@ impl<'d> ApiContext<'d> {
     pub(crate) async fn submit(&self, command: Command) -> Result<Outcome, IndexError> {
         match self.by {
             RequestOrigin::HostAdministrator => Ok(self.admission().submit(Some("machine"), command).await?.0),
+            RequestOrigin::Team(caller) => {
+                let command = Command::OnBehalf(Box::new(OnBehalf { caller: caller.clone(), command }));
+                Ok(self.admission().submit(caller.subject.as_deref(), command).await?.0)
+            }
             RequestOrigin::Client(request) => request.submit(command).await,
         }
     }
@@ -130,6 +139,10 @@ impl<'d> ApiContext<'d> {
     pub(crate) async fn query<Q: RepositoryQuery + Clone>(&self, query: Q) -> Result<Q::Answer, IndexError> {
         match self.by {
             RequestOrigin::HostAdministrator => self.index.query(query).await,
+            RequestOrigin::Team(caller) => {
+                let query = AuthorizedQuery { caller: caller.clone(), is_strict: true, query };
+                Box::pin(self.index.query(query)).await?.map_err(denied)
+            }
             RequestOrigin::Client(request) => request.query(query).await,
         }
     }
@@ -138,6 +151,11 @@ impl<'d> ApiContext<'d> {
     pub(crate) async fn precheck(&self, verb: Verb, repository: &RepositoryName) -> Result<(), IndexError> {
         match self.by {
             RequestOrigin::HostAdministrator => Ok(()),
+            RequestOrigin::Team(caller) => {
+                let asks = RequestedPermission::On(verb, repository.clone());
+                let authorized = self.index.query(Authorize { caller: caller.clone(), asks, is_strict: true }).await?;
+                authorized.map(drop).map_err(denied)
+            }
             RequestOrigin::Client(request) => request.precheck(verb, repository).await,
         }
     }
@@ -146,6 +164,7 @@ impl<'d> ApiContext<'d> {
     pub(crate) fn caller(&self) -> Option<Caller> {
         match self.by {
             RequestOrigin::HostAdministrator => None,
+            RequestOrigin::Team(caller) => Some(caller.clone()),
             RequestOrigin::Client(request) => Some(request.caller.clone()),
         }
     }
@@ -153,7 +172,7 @@ impl<'d> ApiContext<'d> {
     /// The feature level in force.
     pub(crate) async fn level(&self) -> Result<u32, IndexError> {
         match self.by {
-            RequestOrigin::HostAdministrator => Ok(self.index.query(GetStatus).await?.level),
+            RequestOrigin::HostAdministrator | RequestOrigin::Team(_) => Ok(self.index.query(GetStatus).await?.level),
             RequestOrigin::Client(request) => request.level().await,
         }
     }
@@ -168,13 +187,13 @@ impl<'d> ApiContext<'d> {
         &self,
         names: BTreeSet<RepositoryName>,
     ) -> Result<BTreeSet<RepositoryName>, IndexError> {
-        let RequestOrigin::Client(request) = self.by else { return Ok(names) };
+        let Some(caller) = self.caller() else { return Ok(names) };
         if self.hides_names() || names.is_empty() {
             return Ok(BTreeSet::new());
         }
 
         let wanted = names.into_iter().map(|name| (name, Verbs::of([Verb::Push]))).collect();
-        let allowed = request.query_authorized(Allowed { caller: request.caller.clone(), wanted }).await?;
+        let allowed = self.index.query(Allowed { caller, wanted }).await?.map_err(denied)?;
         Ok(allowed.into_iter().filter(|(_, verbs)| verbs.has(Verb::Push)).map(|(name, _)| name).collect())
     }
 
@@ -212,8 +231,8 @@ impl<'d> ApiContext<'d> {
 
     /// `None` if the caller manages no repository.
     pub(crate) async fn repository_admin(&self) -> Result<Option<RepositoryAdmin>, ApiError> {
-        let RequestOrigin::Client(request) = self.by else { return Ok(None) };
-        let repository_admin = request.query_authorized(GetRepositoryAdmin { caller: request.caller.clone() }).await?;
+        let Some(caller) = self.caller() else { return Ok(None) };
+        let repository_admin = self.index.query(GetRepositoryAdmin { caller }).await?.map_err(denied)?;
         Ok(Some(repository_admin).filter(|repository_admin| !repository_admin.area.is_empty()))
     }
 
@@ -242,7 +261,12 @@ impl<'d> ApiContext<'d> {
     }
 
     pub(crate) async fn check(&self, permission: &Permission<'_>) -> Result<(), ApiError> {
-        let RequestOrigin::Client(request) = self.by else { return Ok(()) };
+        let request = match self.by {
+            RequestOrigin::HostAdministrator => return Ok(()),
+            RequestOrigin::Team(_) if *permission == Permission::Index => return Ok(()),
+            RequestOrigin::Team(_) => return Err(permission_denied(administrator_required())),
+            RequestOrigin::Client(request) => request,
+        };
 
         let (asks, message) = match permission {
             // The answer would be empty without a reason.

@@ -10,7 +10,7 @@ impl ApiContext<'_> {
         let loopback = server.listen.ip().is_loopback().then(|| ["localhost".to_owned(), server.listen.to_string()]);
         let requested = match self.by {
             RequestOrigin::Client(request) => request.host.as_ref().map(ToString::to_string),
-            RequestOrigin::HostAdministrator => None,
+            RequestOrigin::HostAdministrator | RequestOrigin::Team(_) => None,
         };
 
         let defined = self.index.query_allow_stale(GetMirrors { known: 0 }).await.ok().and_then(|reply| reply.answer);

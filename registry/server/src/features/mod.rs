@@ -28,6 +28,7 @@ mod settings;
 pub(crate) mod statistics;
 pub(crate) mod status;
 pub(crate) mod stored;
+mod teams;
 pub(crate) mod uses;
 pub mod webhooks;
 
@@ -44,6 +45,7 @@ use roadstead_api::issuers::Issuers;
 use roadstead_api::limits::Limit;
 use roadstead_api::mirrors::Mirrors;
 use roadstead_api::stored::Stored;
+use roadstead_api::teams::Teams;
 use roadstead_config::Config;
 use roadstead_core::workers::{GAUGE_INTERVAL, repeat};
 use roadstead_index::Index;
@@ -79,6 +81,7 @@ fn web_routes() -> Router {
         webhooks::web::routes(),
         web::documents::routes::<Issuers>(),
         web::documents::routes::<Mirrors>(),
+        web::documents::routes::<Teams>(),
         web::documents::routes::<Stored<Exception>>(),
         web::documents::routes::<Stored<Gate>>(),
         web::documents::routes::<Stored<Limit>>(),

@@ -60,6 +60,11 @@ pub trait ResourcePages: ResourceHandler + ResourceForm + Resource<Spec: Definit
         t.delete_rules_hint
     }
 
+    /// Whether the reader gets the form for a new one.
+    fn can_create(_: &PageContext) -> bool {
+        true
+    }
+
     /// The HTML above the editor of an object.
     fn details(_: &PageContext, _: &Self::Object) -> impl Future<Output = Result<String, PageError>> + Send {
         async { Ok(String::new()) }
@@ -87,7 +92,7 @@ pub trait ResourcePages: ResourceHandler + ResourceForm + Resource<Spec: Definit
             title: Self::title(frame.language),
             path: Self::PLURAL,
             rows,
-            editor: editor::of_preset::<Self>(context, &frame)?,
+            editor: new_editor::<Self>(context, &frame)?,
             frame,
         })
     }
@@ -158,9 +163,13 @@ async fn list<R: ResourcePages>(context: PageExtension) -> PageResult {
         title: R::title(frame.language),
         explanation: frame.language.choose(R::INTRODUCTION.explanation),
         add: frame.language.choose(R::INTRODUCTION.add),
-        editor: editor::of_preset::<R>(&context, &frame)?,
+        editor: new_editor::<R>(&context, &frame)?,
         frame,
     })
+}
+
+fn new_editor<R: ResourcePages>(context: &PageContext, frame: &Frame) -> Result<String, PageError> {
+    if R::can_create(context) { editor::of_preset::<R>(context, frame) } else { Ok(String::new()) }
 }
 
 async fn show<R: ResourcePages>(context: PageExtension, Path(name): Path<String>) -> PageResult {
@@ -206,11 +215,22 @@ async fn take_step<R: ResourcePages>(context: &PageContext, mut form: DocumentFo
                 editor::values_of::<R>(&form.read()?).ok_or_else(|| invalid_field(context.texts().only_yaml))?;
             DocumentForm { values, is_form: true, ..form }.unsaved_page::<R>(context, "", None)
         }
-        _ => match context.call(R::get(&form.name)).await {
-            Err(error) if error.status == StatusCode::NOT_FOUND => R::save(context, form, None).await,
-            before => R::save(context, form, Some(before?)).await,
-        },
+        _ => {
+            form.name = stored_name::<R>(context, &form).await?;
+            match context.call(R::get(&form.name)).await {
+                Err(error) if error.status == StatusCode::NOT_FOUND => R::save(context, form, None).await,
+                before => R::save(context, form, Some(before?)).await,
+            }
+        }
     }
+}
+
+/// A document that cannot be read keeps its name. Saving it says what is wrong.
+async fn stored_name<R: ResourcePages>(context: &PageContext, form: &DocumentForm) -> Result<String, PageError> {
+    let Ok(spec) = form.read::<R::Spec>() else { return Ok(form.name.clone()) };
+    let request = R::list();
+    let caller = context.api().authorize(request.permission(), request.is_for_repository_admins()).await?;
+    Ok(caller.context().stored_name::<R>(&form.name, &spec).await?)
 }
 
 async fn delete<R: ResourcePages>(context: PageExtension) -> PageResult {
@@ -308,7 +328,7 @@ impl Trial {
     }
 }
 
-fn yaml(document: &impl Serialize) -> Result<String, PageError> {
+pub fn yaml(document: &impl Serialize) -> Result<String, PageError> {
     Ok(serde_saphyr::to_string(document).map_err(|error| internal_error().cause(error))?)
 }
 

@@ -82,7 +82,7 @@ impl Handler for api::CreateFirstAdmin {
         let password = hash(context, take.password, None).await?;
         let from = match context.by {
             RequestOrigin::Client(request) => Some(request.client_address()),
-            RequestOrigin::HostAdministrator => None,
+            RequestOrigin::HostAdministrator | RequestOrigin::Team(_) => None,
         };
         let change = AccessChange::CreateFirstAdmin { hash: token.hash(), name: take.name.clone(), password, from };
         // The caller has no account yet. The token authorizes the change.
@@ -122,14 +122,17 @@ impl Handler for api::ListAccounts {
 
 impl Handler for api::CreateAccount {
     async fn handle(self, context: ApiContext<'_>, new: NewAccount) -> ApiResult<Account> {
-        context.check_patterns(new.change.grants.as_deref().unwrap_or_default()).await?;
+        let grants = new.change.grants.as_deref().unwrap_or_default();
+        context.check_patterns(grants).await?;
+        let name = context.name_in_team(&new.name, grants).await?;
+
         let password = match new.password {
             Some(password) => Some(hash(context, password, None).await?),
             None => None,
         };
-        let put = put(self.kind, &new.name, true, &new.change)?;
+        let put = put(self.kind, &name, true, &new.change)?;
         context.change(AccessChange::PutAccount(PutAccount { password, ..put })).await?;
-        changed_account(context, self.kind, &new.name, &new.change).await
+        changed_account(context, self.kind, &name, &new.change).await
     }
 }
 
@@ -270,7 +273,7 @@ async fn run_hash(
 ) -> ApiResult<PasswordHash> {
     let hashed = match context.by {
         RequestOrigin::Client(request) => request.app.auth.run_password_hash(request.client_address(), hash).await?,
-        RequestOrigin::HostAdministrator => compute(hash).await?,
+        RequestOrigin::HostAdministrator | RequestOrigin::Team(_) => compute(hash).await?,
     };
     hashed.map_err(|error| match error {
         SecretError::Length | SecretError::Bcrypt => bad_request(error.to_string()),

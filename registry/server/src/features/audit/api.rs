@@ -42,6 +42,9 @@ async fn is_managed(
             &put.account
         }
         AccessChange::DeleteToken { account, .. } => account,
+        AccessChange::PutTeam { team, .. } => {
+            return Ok(team.repositories.iter().all(|pattern| area.contains(pattern)));
+        }
         AccessChange::PutAccount(_)
         | AccessChange::DeleteAccount { .. }
         | AccessChange::SetPassword { .. }
@@ -54,6 +57,7 @@ async fn is_managed(
         | AccessChange::PutIssuer { .. }
         | AccessChange::DeleteIssuer { .. }
         | AccessChange::SetManagedBy(_)
+        | AccessChange::DeleteTeam { .. }
         | AccessChange::PutKey { .. }
         | AccessChange::CreateSetupToken { .. }
         | AccessChange::CreateFirstAdmin { .. }

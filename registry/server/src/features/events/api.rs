@@ -32,7 +32,7 @@ impl ApiContext<'_> {
     pub async fn events_with_cause(&self, query: &EventQuery, cause: Option<String>) -> Result<Events, ApiError> {
         let EventQuery { order, repositories, limit, with_security, .. } = query.clone();
         let caller = match self.by {
-            RequestOrigin::HostAdministrator => None,
+            RequestOrigin::HostAdministrator | RequestOrigin::Team(_) => self.caller(),
             RequestOrigin::Client(request) => Some(request.current_caller().await?),
         };
         let query = ListEvents { caller, order, repositories, limit, with_security, cause };

@@ -6,7 +6,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 use super::running;
 use crate::api::open_registry::{CLOSING_SETTING, has_administrator};
 use crate::api::{AccountPages, ApiContext, ApiResult, Handler, ResourceHandler};
-use crate::features::{gates, scans};
+use crate::features::{gates, scans, teams};
 use roadstead_api::gates::Gate;
 use roadstead_api::mirrors::{CheckMirror, NamedMirror};
 use roadstead_api::overview::{Finding, FindingKind as Kind, GetOverview, Overview, STORAGE};
@@ -19,9 +19,11 @@ use roadstead_api::stored::Stored;
 use roadstead_api::webhooks::Webhooks;
 use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::messages::{AccountKind, AccountView, ListTokens};
+use roadstead_protocol::access::team::LeftByTeam;
 use roadstead_protocol::feature_level::INITIAL_LEVEL;
 use roadstead_protocol::retention::DAY_MS;
 use roadstead_protocol::scan::queries::GetScanStatus;
+use roadstead_types::message;
 use roadstead_types::message::Message;
 use roadstead_types::time::{self, rfc3339};
 
@@ -114,6 +116,7 @@ impl Handler for GetOverview {
         let checks: Vec<_> = mirrors.map(|mirror| failing_upstreams(context, mirror)).collect();
         findings.extend(try_join_all(checks).await?.into_iter().flatten());
         findings.extend(expiring_robots(context).await?);
+        findings.extend(teams::api::left_by_teams(context).await?.iter().map(without_team));
 
         findings.sort();
         // They are more urgent than the rest of their kind.
@@ -122,6 +125,15 @@ impl Handler for GetOverview {
         findings.extend(critical.into_iter().chain(rest));
         Ok(Overview { findings, partial, read_only: context.config.storage.read_only, unchecked })
     }
+}
+
+fn without_team(LeftByTeam { team, pattern, repositories }: &LeftByTeam) -> Finding {
+    let names = repositories.iter().map(ToString::to_string).collect::<Vec<_>>().join(", ");
+    let detail = message!(
+        "{team} had repositories such as {names}; give them to a team or a policy, or delete them",
+        "{team} 曾擁有 {names} 等儲存庫；請將它們交給團隊或原則，或刪除它們"
+    );
+    finding(Kind::WithoutTeam, pattern.as_str(), detail)
 }
 
 async fn failing_upstreams(context: ApiContext<'_>, mirror: NamedMirror) -> ApiResult<Vec<Finding>> {

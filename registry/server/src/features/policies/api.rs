@@ -8,7 +8,7 @@ use bytes::Bytes;
 use serde_json::Value;
 
 use crate::api::handler::read;
-use crate::api::{AccountPages, ApiContext, ApiResult, ResourceHandler, check_name, refuse_problems};
+use crate::api::{AccountPages, ApiContext, ApiResult, ResourceHandler, check_object_name, refuse_problems};
 pub use explain::check_groups;
 use roadstead_api::policies::{NamedPolicy, Policies};
 use roadstead_config::AnonymousAccess;
@@ -16,6 +16,7 @@ use roadstead_core::api_error::{ApiError, bad_request};
 use roadstead_protocol::access::messages::{AccessChange, FindPolicies, GetAccount, ListIssuers, ListPolicies};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::{Policy, PolicyEdit, Rule, SubjectPattern};
+use roadstead_protocol::access::team;
 use roadstead_protocol::access::unknown_names::{SUBJECT_PREFIXES, assigned_groups, policy_name_problems};
 use roadstead_types::message;
 
@@ -52,7 +53,7 @@ impl ResourceHandler for Policies {
     }
 
     async fn store(context: ApiContext<'_>, name: &str, policy: Policy) -> ApiResult<NamedPolicy> {
-        check_name("policy", name)?;
+        check_object_name("policy", name)?;
         let warnings = messages(check(context, &policy).await?);
         context.change(AccessChange::PutPolicy { name: name.to_owned(), policy: policy.clone() }).await?;
         Ok(NamedPolicy { name: name.to_owned(), policy, warnings })
@@ -90,7 +91,7 @@ pub fn messages(warnings: Vec<PolicyWarning>) -> Vec<String> {
 }
 
 /// Refuses a policy with names that cannot exist. Returns warnings about likely mistakes.
-async fn check(context: ApiContext<'_>, policy: &Policy) -> Result<Vec<PolicyWarning>, ApiError> {
+pub async fn check(context: ApiContext<'_>, policy: &Policy) -> Result<Vec<PolicyWarning>, ApiError> {
     let issuers = context.index.query(ListIssuers).await?;
     let issuer_groups = assigned_groups(issuers.iter().map(|view| &view.issuer));
     refuse_problems(&policy_name_problems(policy, &issuer_groups))?;
@@ -137,7 +138,7 @@ pub async fn edit_with_stored_patterns(
     context: ApiContext<'_>,
     edit: PolicyEdit,
 ) -> Result<Vec<PolicyWarning>, ApiError> {
-    check_name("policy", &edit.name)?;
+    check_object_name("policy", &edit.name)?;
     let warnings = match &edit.after {
         Some(policy) => check(context, policy).await?,
         None => Vec::new(),
@@ -153,7 +154,10 @@ fn unknown_subjects<'a>(
 ) -> impl Iterator<Item = &'a str> {
     let is_unknown = move |text: &&str| {
         let named = text.strip_prefix("group:").unwrap_or(text).split_once(':');
-        named.is_some_and(|(kind, _)| !SUBJECT_PREFIXES.contains(&kind) && !kind.contains('*') && !is_issuer(kind))
+        named.is_some_and(|(kind, _)| {
+            let is_known = SUBJECT_PREFIXES.contains(&kind) || kind == team::SUBJECT_KIND || is_issuer(kind);
+            !is_known && !kind.contains('*')
+        })
     };
     subjects.iter().copied().filter(is_unknown)
 }
@@ -216,7 +220,8 @@ mod tests {
     #[test]
     fn a_rule_for_an_issuer_is_told_how_to_use_its_groups() {
         let warning = |text: &str| unused_groups(&serde_saphyr::from_str(text).unwrap(), |name| name == "corp");
-        let rule = |subject: &str, rest: &str| format!("{{subjects: ['{subject}'], repositories: ['t/{{group}}/**']{rest}}}");
+        let rule =
+            |subject: &str, rest: &str| format!("{{subjects: ['{subject}'], repositories: ['t/{{group}}/**']{rest}}}");
 
         assert!(warning(&rule("group:corp:*", "")).unwrap().contains("`groupsFrom: corp`"));
         assert!(warning(&rule("authenticated", ", groupsFrom: crop")).unwrap().contains("no issuer crop"));

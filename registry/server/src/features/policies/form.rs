@@ -48,7 +48,7 @@ const RULE: &[Field] = &[
         .default_text("the groups of the registry", "registry 的群組"),
 ];
 
-const ROLES: &[Choice] = &[
+pub const ROLES: &[Choice] = &[
     by_default("No role", "不指定角色"),
     choice("pull", "Pull", "拉取"),
     choice("create", "Push new tags", "推送新標籤"),

@@ -1,5 +1,5 @@
 //! Access policies.
 
-mod api;
-mod form;
+pub mod api;
+pub(crate) mod form;
 pub(crate) mod web;

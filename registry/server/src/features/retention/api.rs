@@ -2,7 +2,7 @@
 
 mod report;
 
-use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler, check_name, outside_of};
+use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler, check_object_name, outside_of};
 use report::Reporter;
 use roadstead_api::retention::{self as api, NamedRetention, RetentionBody, RetentionReport, Retentions, doubts};
 use roadstead_core::api_error::{ApiError, bad_request};
@@ -38,7 +38,7 @@ async fn views(context: ApiContext<'_>) -> Result<Vec<RetentionView>, ApiError> 
 }
 
 fn parse(context: ApiContext<'_>, name: &str, body: &RetentionBody) -> Result<Retention, ApiError> {
-    check_name("retention", name)?;
+    check_object_name("retention", name)?;
     let retention = body.parse(context.config.retention.is_in_kubernetes()).map_err(bad_request)?;
     match context.area {
         Some(area) if !retention.repositories.iter().all(|pattern| area.contains(pattern)) => Err(outside_of(area)),

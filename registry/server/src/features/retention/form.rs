@@ -46,7 +46,7 @@ impl ResourceForm for Retentions {
         )];
 }
 
-const MODES: &[Choice] = &[
+pub const MODES: &[Choice] = &[
     by_default("Report: only list what would be deleted", "Report：只列出將刪除的內容"),
     choice("Remove", "Remove: really delete it", "Remove：實際刪除"),
 ];
@@ -56,7 +56,7 @@ const BRAKE: &[Choice] = &[
     choice("false", "Delete them without asking", "不經確認直接刪除"),
 ];
 
-const RULE: &[Field] = &[
+pub const RULE: &[Field] = &[
     field("tags", "Tags that match", "符合的標籤", Words("pr-*")),
     field("idleFor", "Only if unused for", "閒置多久才刪除", Text("14d")),
     field("beyondNewest", "But keep the newest", "但保留最新的幾個", Text("20")),

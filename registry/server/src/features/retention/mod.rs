@@ -1,7 +1,7 @@
 //! Retention policies, which delete old tags and images.
 
 mod api;
-mod form;
+pub(crate) mod form;
 pub(crate) mod metrics;
 pub(crate) mod web;
 pub(crate) mod worker;

@@ -4,7 +4,7 @@ use http::HeaderValue;
 use reqwest::Url;
 
 use super::secrets::{Secrets, generate_secret};
-use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler, check_name, outside_of};
+use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler, check_object_name, outside_of};
 use roadstead_api::origin::Origin;
 use roadstead_api::resource::ConnectionTest;
 use roadstead_api::webhooks::{
@@ -42,7 +42,7 @@ pub(super) async fn stored_secrets(context: ApiContext<'_>, name: &str) -> ApiRe
 
 /// Checks a definition. Returns it with its secrets, and whether the signing secret is new.
 async fn define(context: ApiContext<'_>, name: &str, body: &WebhookBody) -> ApiResult<(Webhook, Secrets, bool)> {
-    check_name("webhook", name)?;
+    check_object_name("webhook", name)?;
     let config = context.config;
     let cipher = SecretCipher::new(&config.access.encryption_keys);
 

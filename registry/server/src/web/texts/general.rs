@@ -380,6 +380,11 @@ texts! {
     one_exception: "Exception", "例外";
     one_limit: "Limit", "限速";
     limits: "Limits", "限速";
+    teams: "Teams", "團隊";
+    add_one: "Add", "新增";
+    changed_in_kubernetes: "Change it in Kubernetes, in", "請在 Kubernetes 中變更：";
+    delete_team_hint: "Its members lose their access, and its robots, policies, webhooks and retention policies are deleted. Its images stay.", "其成員會失去存取權，其機器人帳號、原則、webhook 和保留規則會被刪除。映像檔會保留。";
+    narrow_team_hint: "The team loses repositories. Its robots, policies, webhooks and retention policies that are only about them are deleted.", "團隊會失去部分儲存庫。只涉及這些儲存庫的機器人帳號、原則、webhook 和保留規則會被刪除。";
     requests_per_second: "{} requests/s", "每秒 {} 個請求";
     delete_limit_hint: "Its accounts get their full speed again, unless another limit matches them.", "除非符合其他限速，這些帳號會恢復全速。";
     object_saved: "{} saved", "已儲存{}";

@@ -234,7 +234,7 @@ async fn the_openapi_description_has_every_operation_with_its_schemas() {
         }
     }
     // The tags of the past have the path of the tags.
-    assert_eq!(count, 149);
+    assert_eq!(count, 153);
     for reference in described.to_string().split(r##""$ref":"#"##).skip(1) {
         let pointer = reference.split('"').next().unwrap();
         assert!(described.pointer(pointer).is_some_and(Value::is_object), "{pointer}");

@@ -18,6 +18,8 @@ mod managed_by;
 mod permission_matrix;
 mod permissions;
 mod repository_admins;
+mod team_namespaces;
+mod teams;
 mod token_protocol;
 mod trusted_issuers;
 mod trusted_proxies;

@@ -19,7 +19,7 @@ impl Handler for api::ListSessions {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<api::SessionList> {
         let own = match context.by {
             RequestOrigin::Client(request) => request.subject(),
-            RequestOrigin::HostAdministrator => None,
+            RequestOrigin::HostAdministrator | RequestOrigin::Team(_) => None,
         };
         let subject =
             self.subject.as_deref().or(own).ok_or_else(|| bad_request("name a person, as in ?subject=user:alice"))?;

@@ -1,7 +1,7 @@
 //! API operations on the tokens of accounts.
 
 use super::{find_account, random_error};
-use crate::api::{ApiContext, ApiResult, Handler, missing};
+use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, missing};
 use roadstead_api::accounts::time;
 use roadstead_api::endpoint::Permission;
 use roadstead_api::grants::grants;
@@ -40,8 +40,10 @@ impl Handler for api::CreateToken {
                     .ok_or_else(|| bad_request("token: it is not a token of Roadstead; copy all of it"))?
             }
             None if new.preload => {
-                // Its pulls do not count as uses, and retention deletes what seems unused.
-                context.check(&Permission::Administrator).await?;
+                // Its pulls do not count as uses, and retention deletes what seems unused. Only the operator gets that of a team.
+                if !matches!(context.by, RequestOrigin::Team(_)) {
+                    context.check(&Permission::Administrator).await?;
+                }
                 TokenSecret::for_preloads().map_err(random_error)?
             }
             None => TokenSecret::new().map_err(random_error)?,

@@ -3,7 +3,7 @@
 
 mod image_list;
 
-use crate::api::{ApiContext, ApiResult, Handler, RequestOrigin, missing};
+use crate::api::{ApiContext, ApiResult, Handler, missing};
 use crate::features::gates::signers::add_signers;
 use roadstead_api::browse::{
     self as api, AttachmentBody, ConfigBody, ImageBody, LayerBody, ListQuery, PlatformBody, RepositoryBody,
@@ -202,9 +202,9 @@ impl ApiContext<'_> {
 
     /// What the caller may do in a repository.
     pub async fn rights(&self, repository: &RepositoryName) -> Result<Verbs, ApiError> {
-        let RequestOrigin::Client(request) = self.by else { return Ok(Verbs::ALL) };
-        let query = Allowed { caller: request.caller.clone(), wanted: vec![(repository.clone(), Verbs::ALL)] };
-        let answer = request.query_authorized(query).await?;
+        let Some(caller) = self.caller() else { return Ok(Verbs::ALL) };
+        let query = Allowed { caller, wanted: vec![(repository.clone(), Verbs::ALL)] };
+        let answer = self.index.query(query).await?.map_err(denied)?;
         Ok(answer.into_iter().next().map_or(Verbs::NONE, |(_, verbs)| verbs))
     }
 }

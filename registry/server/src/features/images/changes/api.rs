@@ -47,7 +47,7 @@ impl ApiContext<'_> {
     /// Refuses a deletion by a client if the configuration disables them.
     pub(crate) fn check_deletion(&self) -> Result<(), ApiError> {
         match self.by {
-            RequestOrigin::Client(request) if !request.app.config.delete.enabled => {
+            RequestOrigin::Client(_) | RequestOrigin::Team(_) if !self.config.delete.enabled => {
                 let text = message!(
                     "deletion is disabled in this registry (delete.enabled)",
                     "這個 registry 已停用刪除（delete.enabled）"

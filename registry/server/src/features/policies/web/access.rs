@@ -11,7 +11,7 @@ use serde::Deserialize;
 
 use super::check::{Check, ask};
 use super::members::{AccessRow, access_rows};
-use crate::api::{changed_meanwhile, check_name};
+use crate::api::{changed_meanwhile, check_object_name};
 use crate::features::accounts::web::new_tokens::{TokenForm, show_token};
 use crate::features::audit;
 use crate::features::policies::api::{edit, edit_with_stored_patterns, messages};
@@ -32,6 +32,7 @@ use roadstead_core::api_error::ApiError;
 use roadstead_protocol::access::messages::{AccountKind, ListPolicies};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::{Policy, PolicyEdit, Role, Rule, SubjectPattern, Verb, Verbs};
+use roadstead_protocol::access::team;
 
 pub fn routes() -> Router {
     Router::new()
@@ -139,15 +140,19 @@ async fn give(context: PageExtension, Form(form): Form<GiveForm>) -> PageResult 
 
     // Access that is given here goes to one policy for each pattern.
     let is_about = |named: &&NamedPolicy| {
-        named.policy.write_once.is_empty()
+        team::of_subject(&named.name).is_none()
+            && named.policy.write_once.is_empty()
             && !named.policy.rules.is_empty()
             && named.policy.rules.iter().all(|rule| rule.repositories == [pattern.clone()])
     };
-    let before = known.iter().find(is_about);
-    let (name, before) = match before {
-        Some(named) => (named.name.clone(), Some(named.policy.clone())),
+    let (name, before) = if let Some(named) = known.iter().find(is_about) {
+        (named.name.clone(), Some(named.policy.clone()))
+    } else {
         // A name may be taken by a policy that a repository administrator cannot see.
-        None => (policy_name(pattern.as_str(), &context.api().index.query(ListPolicies).await?), None),
+        let name = policy_name(pattern.as_str(), &context.api().index.query(ListPolicies).await?);
+        let request = Policies::list();
+        let caller = context.api().authorize(request.permission(), request.is_for_repository_admins()).await?;
+        (caller.context().name_in_team(&name, &[grant(pattern.as_str(), form.role)][..]).await?, None)
     };
     let mut policy = before.clone().unwrap_or_default();
     context.confirm(replaced_roles(context.texts(), &policy, &subject, &pattern, form.role))?;
@@ -199,7 +204,7 @@ fn policy_name(pattern: &str, known: &[(String, Policy)]) -> String {
     base.truncate(50);
     let base = base.trim_end_matches('-');
     let base = if base.is_empty() { "all" } else { base };
-    let is_free = |name: &String| known.iter().all(|(taken, _)| taken != name);
+    let is_free = |name: &String| known.iter().all(|(taken, _)| taken.rsplit('+').next() != Some(name));
     let others = (2..).map(|number| format!("{base}-{number}"));
     std::iter::once(base.to_owned()).chain(others).find(is_free).unwrap_or_default()
 }
@@ -271,17 +276,17 @@ async fn create_robot(context: PageExtension, Form(form): Form<RobotForm>) -> Pa
     context.api().authorize(request.permission(), request.is_for_repository_admins()).await?;
 
     let name = name.trim().to_owned();
-    check_name("robot", &name).at("name")?;
+    check_object_name("robot", &name).at("name")?;
     let repositories = pattern(repositories.trim()).at("repositories")?;
     let grants = vec![grant(repositories.as_str(), role)];
     context.api().check_patterns(grants.as_slice()).await.at("repositories")?;
     let token = token.new_token(context.request.app.index.time())?;
 
     let change = ChangeAccountFields { grants: Some(grants.clone()), ..ChangeAccountFields::default() };
-    let account = NewAccount { name: name.clone(), password: None, change };
+    let account = NewAccount { name, password: None, change };
     let created = context.send(request, account).await;
     let is_outside = created.as_ref().is_err_and(|error| error.status == StatusCode::FORBIDDEN);
-    created.at(if is_outside { "repositories" } else { "name" })?;
+    let name = created.at(if is_outside { "repositories" } else { "name" })?.name;
 
     let issued = context.send(CreateToken { kind: AccountKind::Robot, name }, token.clone()).await?;
     show_token(&context, issued, token, &grants, &format!("/-/access/{repositories}"))

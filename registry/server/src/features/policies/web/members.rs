@@ -11,6 +11,7 @@ use roadstead_protocol::access::delegation::RepositoryAdmin;
 use roadstead_protocol::access::messages::{AccountKind, ListPolicies};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::{Role, Verb};
+use roadstead_protocol::access::team;
 
 pub struct AccessRow {
     pub subject: String,
@@ -54,7 +55,12 @@ async fn rule_rows(
         let is_managed = reader.is_administrator || reader.area.contains_policy(&policy);
         let is_shown = |known: &&Pattern| known.overlaps(pattern) && (is_managed || concerns(reader, known));
 
-        for (number, rule) in policy.rules.iter().enumerate() {
+        // The last rule of a team's policy names the team itself.
+        let team = team::of_subject(&name);
+        let rules = &policy.rules[..policy.rules.len().saturating_sub(usize::from(team.is_some()))];
+        let address = team.map_or_else(|| format!("/-/policies/{name}"), |team| format!("/-/teams/{team}"));
+
+        for (number, rule) in rules.iter().enumerate() {
             for known in rule.repositories.iter().filter(is_shown) {
                 rows.extend(rule.subjects.iter().map(|subject| AccessRow {
                     subject: subject.as_str().to_owned(),
@@ -62,8 +68,8 @@ async fn rule_rows(
                     repositories: known.as_str().to_owned(),
                     may: rule_text(t, rule),
                     source: format!("{}, {}", fill(t.policy_of, &name), fill(t.rule_number, &(number + 1).to_string())),
-                    address: is_managed.then(|| format!("/-/policies/{name}")),
-                    rule: is_managed.then(|| RuleNumber {
+                    address: is_managed.then(|| address.clone()),
+                    rule: (is_managed && team.is_none()).then(|| RuleNumber {
                         policy: name.clone(),
                         number,
                         denies: !rule.deny.is_empty(),

@@ -172,10 +172,10 @@ impl<'r> Reporter<'r> {
             .transpose()?;
 
         let last = cursor.as_ref().map(|(name, _)| name.to_string());
-        // The last of them can become the cursor, so it must be one that the caller can see.
+        // The last of them can become the cursor, so it must be one that the caller can see. The namespace of a team gets no cursor.
         let listed = match self.context.by {
             RequestOrigin::Client(request) => request.repositories(last, LISTED_REPOSITORIES).await?,
-            RequestOrigin::HostAdministrator => {
+            RequestOrigin::HostAdministrator | RequestOrigin::Team(_) => {
                 self.index.query(ListRepositories { last, limit: LISTED_REPOSITORIES }).await?
             }
         };
