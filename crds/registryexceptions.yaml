@@ -187,6 +187,11 @@ spec:
                   The epoch of the index in which this object was last applied. A restore begins
                   a new one, and Secrets are then applied again.
                 type: string
+              namespaces:
+                description: "Of a team: the namespaces that it names and that consent."
+                items:
+                  type: string
+                type: array
               observedGeneration:
                 description: The generation of the spec that this status describes.
                 format: int64
@@ -201,7 +206,7 @@ spec:
                   acted on.
                 type: string
               usage:
-                description: "Of a quota: how much its fullest share uses."
+                description: "Of a quota or a team: how much its fullest share uses."
                 properties:
                   bytes:
                     description: The bytes of its blobs and manifests.

@@ -64,8 +64,8 @@ spec:
                 nullable: true
                 type: object
               registry:
-                description: Name of the Registry, in the same namespace.
-                maxLength: 40
+                description: Name of the Registry. In the namespace of a team, write `NAMESPACE/NAME`.
+                maxLength: 104
                 minLength: 1
                 type: string
               repositories:

@@ -64,6 +64,24 @@ metadata:
   namespace: images
 imagePullSecrets: [{name: pull}]
 ---
+# A team with the repositories `team/**`. The Pods of its namespace pull them without naming a secret.
+apiVersion: roadstead.dev/v1alpha1
+kind: RegistryTeam
+metadata:
+  name: team
+  namespace: images
+spec:
+  registry: images
+  members: [{subjects: ["user:admin"], role: admin}]
+  quota: {bytes: 10Gi}
+  namespaces: [team]
+---
+apiVersion: v1
+kind: Namespace
+metadata:
+  name: team
+  labels: {team.roadstead.dev/images: team}
+---
 # Both workers pull each image of these repositories as soon as its tag is set.
 apiVersion: roadstead.dev/v1alpha1
 kind: RegistryPreload

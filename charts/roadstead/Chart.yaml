@@ -79,6 +79,11 @@ annotations:
       name: registryexceptions.roadstead.dev
       displayName: Registry exception
       description: Lets gates ignore an advisory until it expires
+    - kind: RegistryTeam
+      version: v1alpha1
+      name: registryteams.roadstead.dev
+      displayName: Registry team
+      description: A team with its repositories, members, quota, retention and namespaces
     - kind: RegistryLimit
       version: v1alpha1
       name: registrylimits.roadstead.dev

@@ -82,7 +82,8 @@ nodes:
 # Reports which images the workloads of this cluster run or name. A registry asks before it deletes such an image.
 uses:
   # Reports to the Registries of this cluster. The operator may then list pods, deployments, replicasets, statefulsets, daemonsets,
-  # controllerrevisions, jobs and cronjobs in all namespaces. It reads only their names, their owners and their images.
+  # controllerrevisions, jobs and cronjobs in all namespaces. It reads only their names, their owners and their images. Without it, an
+  # operator that watches all namespaces still reports to the Registries that have a RegistryTeam.
   enabled: false
   # Name of this cluster in the reports. Defaults to `main`; a cluster that reports to another one needs a name of its own.
   cluster: ""

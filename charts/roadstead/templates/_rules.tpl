@@ -16,18 +16,23 @@
 # Reconcile the objects, and set their finalizer, which holds a deleted object until its registry is updated. Nothing else is
 # patched.
 - apiGroups: [roadstead.dev]
-  resources: [registryusers, registryrobots, registrypolicies, registryquotas, registryissuers, registryretentions, registrywebhooks, registryreleases, registryreplications, registryexceptions, registrygates, registrylimits]
+  resources: [registryusers, registryrobots, registrypolicies, registryteams, registryquotas, registryissuers, registryretentions, registrywebhooks, registryreleases, registryreplications, registryexceptions, registrygates, registrylimits]
   verbs: [get, list, watch, patch]
+# The robot whose pull secret a namespace of a RegistryTeam gets. It is deleted when the namespace leaves.
+- apiGroups: [roadstead.dev]
+  resources: [registryrobots]
+  verbs: [create, delete]
 # Update the status.
 - apiGroups: [roadstead.dev]
-  resources: [registries/status, registrybackups/status, registrypreloads/status, registryusers/status, registryrobots/status, registrypolicies/status, registryquotas/status, registryissuers/status, registryretentions/status, registrywebhooks/status, registryreleases/status, registryreplications/status, registryexceptions/status, registrygates/status, registrylimits/status]
+  resources: [registries/status, registrybackups/status, registrypreloads/status, registryusers/status, registryrobots/status, registrypolicies/status, registryteams/status, registryquotas/status, registryissuers/status, registryretentions/status, registrywebhooks/status, registryreleases/status, registryreplications/status, registryexceptions/status, registrygates/status, registrylimits/status]
   verbs: [patch]
 # Set owner references with blockOwnerDeletion. Where OwnerReferencesPermissionEnforcement is enabled, as in OpenShift, this needs
 # the permission to update the finalizers of the owner.
 - apiGroups: [roadstead.dev]
   resources: [registries/finalizers]
   verbs: [update]
-# The ServiceAccounts of a registry's pods, which have no permissions.
+# The ServiceAccounts of a registry's pods, which have no permissions. The default one in a namespace of a RegistryTeam gets its
+# pull secret.
 - apiGroups: [""]
   resources: [serviceaccounts]
   verbs: [get, list, create, patch]
@@ -134,12 +139,13 @@
 - apiGroups: [networking.k8s.io]
   resources: [ingressclasses]
   verbs: [list]
-# Check whether a namespace accepts pull secrets from RegistryRobots of another one.
+# Check whether a namespace accepts pull secrets from RegistryRobots of another one, and find those that consent to a
+# RegistryTeam.
 - apiGroups: [""]
   resources: [namespaces]
-  verbs: [get]
+  verbs: [get, list]
 {{- end -}}
-{{/* The operator in all namespaces, if it reports which images are used. */}}
+{{/* The operator in all namespaces, if it reports which images are used: with uses.enabled, or to a Registry with teams. */}}
 {{- define "roadstead.usesRules" -}}
 # Find the images that run, with their digests.
 - apiGroups: [""]
@@ -234,5 +240,5 @@
 {{- end -}}
 {{/* All custom resources. */}}
 {{- define "roadstead.kinds" -}}
-registries registrybackups registrypreloads registryusers registryrobots registrypolicies registryquotas registryissuers registryretentions registrywebhooks registryreleases registryreplications registryexceptions registrygates registrylimits
+registries registrybackups registrypreloads registryusers registryrobots registrypolicies registryteams registryquotas registryissuers registryretentions registrywebhooks registryreleases registryreplications registryexceptions registrygates registrylimits
 {{- end -}}

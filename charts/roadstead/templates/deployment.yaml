@@ -71,7 +71,10 @@ spec:
               value: {{ join "," . | quote }}
             {{- end }}
             - name: USES_CLUSTER
-              value: {{ ternary (default "main" .Values.uses.cluster) "" (and .Values.uses.enabled (not .Values.uses.remote.url)) | quote }}
+              {{- $reportsToAll := and .Values.uses.enabled (not .Values.uses.remote.url) }}
+              value: {{ ternary (default "main" .Values.uses.cluster) "" (or $reportsToAll (not .Values.watchNamespaces)) | quote }}
+            - name: USES_ONLY_FOR_TEAMS
+              value: {{ not $reportsToAll | quote }}
             - name: USES_RESOURCES
               value: {{ join "," .Values.uses.resources | quote }}
             - name: PRELOADS

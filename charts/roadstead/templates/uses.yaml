@@ -1,4 +1,5 @@
-{{- if .Values.uses.enabled }}
+{{- /* An operator of all namespaces also reports to the Registries that have teams. */}}
+{{- if or .Values.uses.enabled (not .Values.watchNamespaces) }}
 {{- if .Values.rbac.create }}
 apiVersion: rbac.authorization.k8s.io/v1
 kind: ClusterRole
@@ -26,7 +27,7 @@ roleRef:
   name: {{ include "roadstead.clusterwide" . }}-uses
 {{ include "roadstead.subjects" . }}
 {{- end }}
-{{- if .Values.uses.remote.url }}
+{{- if and .Values.uses.enabled .Values.uses.remote.url }}
 ---
 apiVersion: apps/v1
 kind: Deployment

@@ -102,6 +102,9 @@ struct RunArgs {
     /// is reported.
     #[arg(long, env = "USES_CLUSTER")]
     uses_cluster: Option<String>,
+    /// Report only to the Registries that have a RegistryTeam.
+    #[arg(long, env = "USES_ONLY_FOR_TEAMS")]
+    uses_only_for_teams: bool,
     /// Further resources whose objects name images that are in use, such as `virtualmachines.kubevirt.io`.
     #[arg(long, env = "USES_RESOURCES", value_delimiter = ',')]
     uses_resources: Vec<String>,
@@ -264,7 +267,10 @@ async fn run_operator(args: RunArgs) -> anyhow::Result<()> {
     let reporting_operator = operator.clone();
     let reporting = async {
         match &uses_cluster {
-            Some(cluster) => Box::pin(report::run(&reporting_operator, cluster, &watch, &args.uses_resources)).await,
+            Some(cluster) => {
+                let audience = report::Audience { namespaces: &watch, needs_teams: args.uses_only_for_teams };
+                Box::pin(report::run(&reporting_operator, cluster, audience, &args.uses_resources)).await;
+            }
             None => std::future::pending().await,
         }
     };

@@ -78,7 +78,10 @@ pub struct DocumentStatus {
     /// Of a release: the log position at which its tags moved, for `roadstead undo`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub position: Option<i64>,
-    /// Of a quota: how much its fullest share uses.
+    /// Of a team: the namespaces that it names and that consent.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub namespaces: Vec<String>,
+    /// Of a quota or a team: how much its fullest share uses.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub usage: Option<QuotaUsage>,
 }

@@ -25,6 +25,8 @@ pub trait DocumentKind: Resource {
     /// Such as `RegistryPolicy`.
     const KIND: &str;
     const SHORT_NAMES: &[&str] = &[];
+    /// Whether the namespace of a team can have such objects.
+    const SERVES_TEAMS: bool = false;
 
     /// The rule for the name of an object, in CEL, and its message.
     fn name_rule() -> (&'static str, String) {
@@ -150,9 +152,13 @@ pub fn definition<R: DocumentKind>() -> Value {
 
 fn spec<R: DocumentKind>() -> Value {
     let mut spec = structural::<R::Spec>();
-    let description = "Name of the Registry, in the same namespace.";
+    let (description, most) = if R::SERVES_TEAMS {
+        ("Name of the Registry. In the namespace of a team, write `NAMESPACE/NAME`.", 104)
+    } else {
+        ("Name of the Registry, in the same namespace.", 40)
+    };
     spec["properties"]["registry"] =
-        json!({ "description": description, "type": "string", "minLength": 1, "maxLength": 40 });
+        json!({ "description": description, "type": "string", "minLength": 1, "maxLength": most });
 
     for (path, keys) in R::schema_changes().as_object().into_iter().flatten() {
         let field = field(&mut spec, path);

@@ -5,6 +5,7 @@ use roadstead_api::policies::Policies;
 use roadstead_api::quotas::Quotas;
 use roadstead_api::replications::Replications;
 use roadstead_api::retention::Retentions;
+use roadstead_api::teams::Teams;
 use roadstead_api::webhooks::Webhooks;
 use serde_json::{Value, json};
 
@@ -50,6 +51,28 @@ impl DocumentKind for Policies {
     }
 }
 
+impl DocumentKind for Teams {
+    const KIND: &str = "RegistryTeam";
+    const SHORT_NAMES: &[&str] = &["rsdt"];
+
+    fn name_rule() -> (&'static str, String) {
+        let message = "the name may have at most 32 characters: it begins the names of the team's robots";
+        ("size(self.metadata.name) <= 32", message.into())
+    }
+
+    fn columns() -> [Vec<Value>; 2] {
+        [vec![column("Namespaces", ".status.namespaces"), column("Percent", ".status.usage.percent")], Vec::new()]
+    }
+
+    fn schema_changes() -> Value {
+        json!({
+            "quota": rule("has(self.bytes) || has(self.tags)", "a quota needs bytes, tags or both"),
+            "quota.bytes": { "x-kubernetes-int-or-string": true, "type": null },
+            "retention.remove.*": rule("has(self.idleFor) || has(self.beyondNewest)", "a rule needs idleFor, beyondNewest or both"),
+        })
+    }
+}
+
 impl DocumentKind for Quotas {
     const KIND: &str = "RegistryQuota";
     const SHORT_NAMES: &[&str] = &["rsdq"];
@@ -87,6 +110,7 @@ impl DocumentKind for Issuers {
 impl DocumentKind for Retentions {
     const KIND: &str = "RegistryRetention";
     const SHORT_NAMES: &[&str] = &["rsdret"];
+    const SERVES_TEAMS: bool = true;
 
     fn columns() -> [Vec<Value>; 2] {
         [vec![column("Mode", ".spec.mode")], Vec::new()]
@@ -96,7 +120,7 @@ impl DocumentKind for Retentions {
         json!({
             "remove.*": rule("has(self.idleFor) || has(self.beyondNewest)", "a rule needs idleFor, beyondNewest or both"),
             "mode": {
-                "description": "`Report` only shows what would be deleted. `Remove` deletes it, and needs `uses.enabled` in the chart or \
+                "description": "`Report` only shows what would be deleted. `Remove` deletes it, and needs a team, `uses.enabled` in the chart or \
                                 `ignoreRunning`.",
             },
             "brake": {
@@ -110,6 +134,7 @@ impl DocumentKind for Retentions {
 impl DocumentKind for Webhooks {
     const KIND: &str = "RegistryWebhook";
     const SHORT_NAMES: &[&str] = &["rsdw"];
+    const SERVES_TEAMS: bool = true;
 
     fn schema_changes() -> Value {
         let mut spec = rule(

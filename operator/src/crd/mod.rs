@@ -15,6 +15,7 @@ use roadstead_api::quotas::Quotas;
 use roadstead_api::replications::Replications;
 use roadstead_api::retention::Retentions;
 use roadstead_api::stored::Stored;
+use roadstead_api::teams::Teams;
 use roadstead_api::webhooks::Webhooks;
 
 pub mod access;
@@ -58,6 +59,7 @@ pub type RegistryPolicy = Document<Policies>;
 pub type RegistryQuota = Document<Quotas>;
 pub type RegistryReplication = Document<Replications>;
 pub type RegistryRetention = Document<Retentions>;
+pub type RegistryTeam = Document<Teams>;
 pub type RegistryWebhook = Document<Webhooks>;
 
 /// The API group, which is also the prefix of the operator's labels and annotations.
@@ -76,6 +78,7 @@ pub fn all() -> Vec<CustomResourceDefinition> {
         RegistryUser::crd(),
         RegistryRobot::crd(),
         of_document::<Policies>(),
+        of_document::<Teams>(),
         of_document::<Quotas>(),
         of_document::<Issuers>(),
         of_document::<Retentions>(),

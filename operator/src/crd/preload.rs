@@ -35,8 +35,8 @@ use super::no_value::Nullable;
 #[x_kube(validation = same_registry())]
 #[serde(rename_all = "camelCase")]
 pub struct RegistryPreloadSpec {
-    /// Name of the Registry, in the same namespace.
-    #[schemars(length(min = 1, max = 40))]
+    /// Name of the Registry. In the namespace of a team, write `NAMESPACE/NAME`.
+    #[schemars(length(min = 1, max = 104))]
     pub registry: String,
     /// Patterns of repositories, such as `shop/**`. Of these, the 50 whose tags were set last are preloaded.
     #[schemars(length(min = 1, max = 20))]

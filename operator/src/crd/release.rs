@@ -30,8 +30,8 @@ use super::no_value::Nullable;
 #[x_kube(validation = same_registry())]
 #[serde(rename_all = "camelCase")]
 pub struct RegistryReleaseSpec {
-    /// Name of the Registry, in the same namespace.
-    #[schemars(length(min = 1, max = 40))]
+    /// Name of the Registry. In the namespace of a team, write `NAMESPACE/NAME`.
+    #[schemars(length(min = 1, max = 104))]
     pub registry: String,
     /// The name in events and in the history of the tags. The default is the name of this object.
     #[serde(default, skip_serializing_if = "Option::is_none")]

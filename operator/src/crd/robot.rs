@@ -34,8 +34,8 @@ use super::access::{Applied, Role, Verb};
 )]
 #[serde(rename_all = "camelCase")]
 pub struct RegistryRobotSpec {
-    /// Name of the Registry, in the same namespace.
-    #[schemars(length(min = 1, max = 40))]
+    /// Name of the Registry. In the namespace of a team, write `NAMESPACE/NAME`.
+    #[schemars(length(min = 1, max = 104))]
     pub registry: String,
     /// Account name for logging in. Defaults to the name of this object.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -78,6 +78,12 @@ pub const ROLES: [Role; 9] = [
             ),
             rule(
                 ROADSTEAD_GROUP,
+                &["registryrobots"],
+                &["create", "delete"],
+                "The robot whose pull secret a namespace of a RegistryTeam gets. It is deleted when the namespace leaves.",
+            ),
+            rule(
+                ROADSTEAD_GROUP,
                 &["registries/status", "registrybackups/status", "registrypreloads/status", "<content>/status"],
                 &["patch"],
                 "Update the status.",
@@ -93,7 +99,7 @@ pub const ROLES: [Role; 9] = [
                 CORE_GROUP,
                 &["serviceaccounts"],
                 APPLY_VERBS,
-                "The ServiceAccounts of a registry's pods, which have no permissions.",
+                "The ServiceAccounts of a registry's pods, which have no permissions. The default one in a namespace of a RegistryTeam gets its pull secret.",
             ),
             rule(
                 CORE_GROUP,
@@ -230,14 +236,14 @@ pub const ROLES: [Role; 9] = [
             rule(
                 CORE_GROUP,
                 &["namespaces"],
-                &["get"],
-                "Check whether a namespace accepts pull secrets from RegistryRobots of another one.",
+                &["get", "list"],
+                "Check whether a namespace accepts pull secrets from RegistryRobots of another one, and find those that consent to a RegistryTeam.",
             ),
         ],
     },
     Role {
         name: "roadstead.usesRules",
-        about: "The operator in all namespaces, if it reports which images are used.",
+        about: "The operator in all namespaces, if it reports which images are used: with uses.enabled, or to a Registry with teams.",
         rules: &[
             rule(CORE_GROUP, &["pods"], &["list"], "Find the images that run, with their digests."),
             rule(

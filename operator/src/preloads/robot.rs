@@ -12,6 +12,7 @@ use roadstead_api::tokens::{CreateToken, ListTokens, NewToken};
 use roadstead_protocol::access::messages::AccountKind::Robot;
 use roadstead_protocol::access::policy::Role;
 use roadstead_protocol::access::secret::TokenSecret;
+use roadstead_types::digest::sha256_hex;
 use serde_json::json;
 
 use super::pod::secret_name;
@@ -20,6 +21,7 @@ use crate::kubernetes::error_text::error_text;
 use crate::kubernetes::names::{FIELD_MANAGER, PRELOAD_LABEL};
 use crate::registry::admin_client::AdminClient;
 use crate::resources::leader_lookup::{self, AdminClientCache, Unavailable};
+use crate::resources::membership::RegistryRef;
 use crate::resources::pull_secret::{DOCKER_CONFIG_KEY, DOCKER_CONFIG_TYPE, docker_config, token_in};
 use crate::runtime::operator::{BLOCKED_RETRY, Operator};
 use crate::runtime::reconcile_error::ReconcileError;
@@ -32,8 +34,13 @@ const ROBOT_ANNOTATION: &str = "roadstead.dev/robot";
 /// After this many attempts, a robot stays, and only its token is deleted with the pull secret.
 const DELETION_ATTEMPTS: u32 = 120;
 
-fn robot_name(object: &RegistryPreload) -> String {
-    format!("roadstead-preload-{}", object.name_any())
+/// Two namespaces of one team can have preloads of the same name.
+fn robot_name(admin_client: &AdminClient, object: &RegistryPreload) -> String {
+    if admin_client.team().is_none() {
+        return format!("roadstead-preload-{}", object.name_any());
+    }
+    let namespace = sha256_hex(object.namespace().unwrap_or_default().as_bytes());
+    admin_client.full_name(&format!("preload-{}-{namespace:.8}", object.name_any()))
 }
 
 fn description(object: &RegistryPreload) -> String {
@@ -52,7 +59,8 @@ pub async fn pull_secret(
     let live = secrets.get_opt(&name).await.map_err(|error| ReconcileError::api("read the pull secret", &error))?;
     let stored = live.as_ref().and_then(token_in);
     let token = valid_token(admin_client, object, stored).await?;
-    let config = ByteString(docker_config(&admin_client.hostname, &robot_name(object), &token).into_bytes());
+    let config =
+        ByteString(docker_config(&admin_client.hostname, &robot_name(admin_client, object), &token).into_bytes());
 
     if let Some(live) = live
         && live.data.as_ref().and_then(|data| data.get(DOCKER_CONFIG_KEY)) == Some(&config)
@@ -60,7 +68,9 @@ pub async fn pull_secret(
         return Ok(live.uid().unwrap_or_default());
     }
 
-    let robot = format!("{}/{}/{}", object.namespace().unwrap_or_default(), object.spec.registry, robot_name(object));
+    let own = object.namespace().unwrap_or_default();
+    let registry = RegistryRef::of(&own, &object.spec.registry);
+    let robot = format!("{}/{}/{}", registry.namespace, registry.name, robot_name(admin_client, object));
     let secret = json!({
         "apiVersion": "v1",
         "kind": "Secret",
@@ -83,7 +93,7 @@ async fn valid_token(
     object: &RegistryPreload,
     stored: Option<String>,
 ) -> Result<String, ReconcileError> {
-    let name = robot_name(object);
+    let name = robot_name(admin_client, object);
     let mut grants = Vec::new();
     for pattern in &object.spec.repositories {
         grants.push(GrantBody { repositories: pattern.clone(), role: Some(Role::Pull), verbs: Vec::new() });

@@ -21,7 +21,8 @@ use super::robot;
 use super::spec::Spec;
 use crate::crd::{Registry, RegistryPreload};
 use crate::registry::admin_client::AdminClient;
-use crate::resources::leader_lookup::{self, AdminClientCache, Unavailable};
+use crate::resources::leader_lookup::{AdminClientCache, Unavailable};
+use crate::resources::membership::{self, RegistryRef};
 use crate::runtime::operator::Operator;
 use crate::runtime::reconcile_error::ReconcileError;
 
@@ -80,13 +81,14 @@ impl TagWatch {
 
     async fn follow(&self) -> Result<(), ReconcileError> {
         let namespace = self.object.namespace().unwrap_or_default();
-        let name = self.object.spec.registry.as_str();
-        let client = leader_lookup::connect(&self.operator, &self.admin_clients, &namespace, name).await;
+        let named = RegistryRef::of(&namespace, &self.object.spec.registry);
+        let client = membership::connect(&self.operator, &self.admin_clients, named, true).await;
         let client = client.map_err(Unavailable::into_error)?;
         self.spec.check_host(&client.hostname)?;
 
-        let registries = Api::<Registry>::namespaced(self.operator.client.clone(), &namespace);
-        let registry = registries.get(name).await.map_err(|error| ReconcileError::api("read the Registry", &error))?;
+        let registries = Api::<Registry>::namespaced(self.operator.client.clone(), named.namespace);
+        let registry =
+            registries.get(named.name).await.map_err(|error| ReconcileError::api("read the Registry", &error))?;
         let secret = robot::pull_secret(&self.secrets, &client, &self.object).await?;
         let mut source =
             Source { hostname: client.hostname.clone(), mirrors: registry.spec.mirrors, secret, images: Vec::new() };

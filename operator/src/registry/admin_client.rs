@@ -9,10 +9,11 @@ use futures::future::BoxFuture;
 use k8s_openapi::jiff::Timestamp;
 use roadstead_api::call;
 use roadstead_api::endpoint::{Document, Endpoint};
+use roadstead_protocol::access::team;
 use roadstead_protocol::rpc::client::{CallError, Peer};
 use roadstead_protocol::rpc::dial::Dialer;
-use roadstead_protocol::rpc::messages::{ApiCall, ApiReply, NodeStatus};
-use roadstead_protocol::rpc::paths::API_RPC_PATH;
+use roadstead_protocol::rpc::messages::{ApiCall, ApiReply, NodeStatus, TeamCall};
+use roadstead_protocol::rpc::paths::{API_RPC_PATH, TEAM_API_RPC_PATH};
 
 use super::certificates::rotation;
 use super::observe::{Observed, index_nodes};
@@ -26,8 +27,8 @@ const API_TIMEOUT: Duration = Duration::from_secs(20);
 /// The maximum size of a response. All policies together have at most 1 MiB.
 const MAX_RESPONSE_BYTES: usize = 4 << 20;
 
-/// The transport of a call.
-pub type Transport = dyn Fn(ApiCall) -> BoxFuture<'static, Result<ApiReply, CallError>> + Send + Sync;
+/// The transport of a call, which may be for the namespace of a team.
+pub type Transport = dyn Fn(Option<String>, ApiCall) -> BoxFuture<'static, Result<ApiReply, CallError>> + Send + Sync;
 
 /// A connection to the admin API of one registry. Clones share it.
 #[derive(Clone)]
@@ -39,6 +40,8 @@ pub struct AdminClient {
     pub epoch: Option<u64>,
     /// Whether a change of the Registry is under way.
     pub is_changing: bool,
+    /// The team whose namespace asks. The registry then allows only what that team may do.
+    team: Option<String>,
     /// A call got no reply, so the next caller must look for the leader again.
     broken: Arc<AtomicBool>,
 }
@@ -53,15 +56,27 @@ impl AdminClient {
     /// Connects to the leader.
     pub fn to_leader(leader: &NodeStatus, dialer: Arc<dyn Dialer>, hostname: &str) -> Self {
         let peer = Peer::with_answer_limit(&leader.name, dialer, MAX_RESPONSE_BYTES);
-        let transport = move |call: ApiCall| -> BoxFuture<'static, Result<ApiReply, CallError>> {
+        let transport = move |team: Option<String>, call: ApiCall| -> BoxFuture<'static, Result<ApiReply, CallError>> {
             let peer = peer.clone();
-            Box::pin(async move { peer.call(API_RPC_PATH, &call, API_TIMEOUT).await })
+            Box::pin(async move {
+                match team {
+                    None => peer.call(API_RPC_PATH, &call, API_TIMEOUT).await,
+                    Some(team) => peer.call(TEAM_API_RPC_PATH, &TeamCall { team, call }, API_TIMEOUT).await,
+                }
+            })
         };
         Self::new(Arc::new(transport), hostname).with_epoch(leader.epoch)
     }
 
     pub fn new(transport: Arc<Transport>, hostname: &str) -> Self {
-        Self { transport, hostname: hostname.to_owned(), epoch: None, is_changing: false, broken: Arc::default() }
+        Self {
+            transport,
+            hostname: hostname.to_owned(),
+            epoch: None,
+            is_changing: false,
+            team: None,
+            broken: Arc::default(),
+        }
     }
 
     #[must_use]
@@ -74,6 +89,21 @@ impl AdminClient {
         Self { is_changing, ..self }
     }
 
+    /// The same connection for a team, or with `None` for the operator itself.
+    #[must_use]
+    pub fn for_team(&self, team: Option<String>) -> Self {
+        Self { team, ..self.clone() }
+    }
+
+    pub fn team(&self) -> Option<&str> {
+        self.team.as_deref()
+    }
+
+    /// The name in the registry of what an object calls `name`.
+    pub fn full_name(&self, name: &str) -> String {
+        self.team.as_ref().map_or_else(|| name.to_owned(), |team| team::object_name(team, name))
+    }
+
     pub fn is_broken(&self) -> bool {
         self.broken.load(Ordering::Relaxed)
     }
@@ -81,7 +111,7 @@ impl AdminClient {
     /// The status and the body of a response, unless the registry has failed.
     async fn exchange<E: Endpoint>(&self, request: &E, body: &E::Body) -> Result<ApiReply, ReconcileError> {
         let call = call::encode(request, body).map_err(|error| ReconcileError::new("Refused", error.to_string()))?;
-        match (self.transport)(call).await {
+        match (self.transport)(self.team.clone(), call).await {
             Ok(reply) if reply.status < 500 => Ok(reply),
             Ok(reply) => Err(ReconcileError::new(
                 "RegistryNotReady",

@@ -38,6 +38,7 @@ pub trait ReconciledKind: DocumentKind {
 impl<R: ReconciledKind> AccessResource for Document<R> {
     type Status = DocumentStatus;
     const KIND: &str = R::PLURAL;
+    const SERVES_TEAMS: bool = R::SERVES_TEAMS;
 
     fn registry(&self) -> &str {
         &self.spec.registry
@@ -107,7 +108,7 @@ impl<R: ReconciledKind> Reconciliation<'_, Document<R>> {
         found: Found,
         (wanted, version): (&R::Spec, &(impl Serialize + Sync)),
     ) -> Result<(), ReconcileError> {
-        let name = self.object.name_any();
+        let name = self.name();
         self.claim(&name, found).await?;
         // The registry does not return secrets, so only the record tells whether they have changed.
         if found != Found::Same || !self.is_applied(&name, version) {
@@ -142,7 +143,7 @@ impl<R: ReconciledKind> Reconciliation<'_, Document<R>> {
             self.status.conditions.iter().any(|ready| matches!(ready.reason.as_str(), "Refused" | "Exists"));
         if let (Some(admin_client), Some(Applied { name, sum })) = (admin_client, &self.status.applied)
             && (sum.is_some() || !is_refused)
-            && admin_client.call(R::delete(&self.object.name_any())).await?.is_some()
+            && admin_client.call(R::delete(&self.name())).await?.is_some()
         {
             self.publish_about("Deleted", R::NOUN, name).await;
         }

@@ -164,7 +164,7 @@ mod tests {
     #[test]
     fn a_connection_is_cached_until_it_expires_or_fails() {
         let (admin_clients, now) = (AdminClientCache::default(), Instant::now());
-        let admin_client = AdminClient::new(Arc::new(|_| unreachable!("no call is expected")), "r.example.com");
+        let admin_client = AdminClient::new(Arc::new(|_, _| unreachable!("no call is expected")), "r.example.com");
         admin_clients.insert("uid", &admin_client, now);
         assert!(admin_clients.get("uid", "r.example.com", now).is_some());
         assert!(admin_clients.get("uid", "other.example.com", now).is_none(), "clients reach it by another name now");

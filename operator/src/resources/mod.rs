@@ -1,4 +1,4 @@
-//! Reconciles the custom resources that describe something in a registry: users, robots, policies, quotas, issuers, retention policies,
+//! Reconciles the custom resources that describe something in a registry: teams, users, robots, policies, quotas, issuers, retention policies,
 //! webhooks, releases, replications, gates and exceptions.
 //! There is one controller for each custom resource. The differences are in one file for each, behind the trait
 //! [`AccessResource`].
@@ -7,6 +7,7 @@ mod document;
 mod issuer;
 pub mod leader_lookup;
 mod managed_by;
+pub mod membership;
 mod orphans;
 pub mod policy;
 pub mod pull_secret;
@@ -18,6 +19,7 @@ mod retention;
 pub mod robot;
 mod shared_token;
 mod stored;
+mod team;
 pub mod token_rotation;
 pub mod user;
 mod webhook;
@@ -40,13 +42,14 @@ use roadstead_api::exceptions::Exception;
 use roadstead_api::gates::Gate;
 use roadstead_api::limits::Limit;
 use roadstead_api::stored::Stored;
+use roadstead_protocol::access::team::split_name;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::crd::access::Applied;
 use crate::crd::{
     RegistryIssuer, RegistryPolicy, RegistryQuota, RegistryRelease, RegistryReplication, RegistryRetention,
-    RegistryRobot, RegistryUser, RegistryWebhook,
+    RegistryRobot, RegistryTeam, RegistryUser, RegistryWebhook,
 };
 use crate::kubernetes::error_text::error_text;
 use crate::kubernetes::names::{ACCESS_FINALIZER, ROBOT_LABEL};
@@ -58,7 +61,8 @@ use crate::runtime::problem::Problem;
 use crate::runtime::reconcile_error::ReconcileError;
 use crate::runtime::shutdown;
 use crate::runtime::watch_errors::WatchErrors;
-use leader_lookup::AdminClientCache;
+use leader_lookup::{AdminClientCache, Unavailable};
+use membership::{NOT_IN_TEAM, RegistryRef};
 use reconcile::Reconciliation;
 
 /// The annotation on an object that makes it adopt an existing account or policy of its name.
@@ -81,10 +85,12 @@ pub trait AccessResource:
     type Status: AccessStatus;
     /// Its plural in the API of the registry, which is also the value of the label `watch` in metrics.
     const KIND: &str;
+    /// Whether the namespace of a team can have such objects.
+    const SERVES_TEAMS: bool = false;
 
     fn registry(&self) -> &str;
     fn status(&self) -> Option<&Self::Status>;
-    /// The name of the account or policy.
+    /// The name of the account or policy, without that of a team.
     fn name_in_registry(&self) -> String {
         self.name_any()
     }
@@ -212,6 +218,7 @@ pub async fn run(operator: Operator, namespace: Option<String>) {
             )
         }),
         run_controller::<RegistryPolicy>(&context, namespace.as_ref(), identity),
+        Box::pin(run_controller::<RegistryTeam>(&context, namespace.as_ref(), identity)),
         Box::pin(run_controller::<RegistryQuota>(&context, namespace.as_ref(), identity)),
         Box::pin(run_controller::<RegistryIssuer>(&context, namespace.as_ref(), identity)),
         Box::pin(run_controller::<RegistryRetention>(&context, namespace.as_ref(), identity)),
@@ -275,12 +282,18 @@ async fn reconcile_object<K: AccessResource>(
     }
 
     let namespace = watched.namespace().unwrap_or_default();
-    let connect = || leader_lookup::connect(operator, admin_clients, &namespace, object.registry());
+    let registry = RegistryRef::of(&namespace, object.registry());
+    let connect = || membership::connect(operator, admin_clients, registry, K::SERVES_TEAMS);
     let admin_client = connect().await;
     let previous_client = admin_client.as_ref().ok().cloned();
 
     let mut reconciliation = Reconciliation::new(&object, operator);
-    let result = if is_deleted {
+    let has_left = matches!(&admin_client, Err(Unavailable::Gone(error)) if error.reason == NOT_IN_TEAM);
+    let left = if has_left { Box::pin(leave_team(&mut reconciliation, context, registry)).await } else { Ok(()) };
+
+    let result = if let Err(error) = left {
+        Err(error)
+    } else if is_deleted {
         match reconciliation.delete(admin_client).await {
             Ok(()) => return Ok(Action::await_change()),
             Err(error) => Err(error),
@@ -311,6 +324,27 @@ async fn reconcile_object<K: AccessResource>(
 
     reconciliation.write().await?;
     Ok(Action::requeue(operator.backoff.delay(&uid, failure, min_delay, RESYNC_INTERVAL, now)))
+}
+
+/// Ends what an object has made for a team that its namespace has left. The RegistryTeam does that too, but cannot know of an object that
+/// is applied at the same moment.
+async fn leave_team<K: AccessResource>(
+    reconciliation: &mut Reconciliation<'_, K>,
+    Context { operator, admin_clients }: &Context,
+    registry: RegistryRef<'_>,
+) -> Result<(), ReconcileError> {
+    K::remove(reconciliation, None).await?;
+    let Some((team, _)) = reconciliation.status.applied().and_then(|applied| split_name(&applied.name)) else {
+        return Ok(());
+    };
+
+    match leader_lookup::connect(operator, admin_clients, registry.namespace, registry.name).await {
+        Ok(admin_client) => orphans::end_objects_from(&admin_client, team, registry.from).await?,
+        Err(Unavailable::Gone(_)) => {}
+        Err(Unavailable::Temporary(error)) => return Err(error),
+    }
+    reconciliation.status.set_applied(None);
+    Ok(())
 }
 
 fn error_policy<K: AccessResource>(watched: Arc<Watched<K>>, error: &ControllerError, context: Arc<Context>) -> Action {

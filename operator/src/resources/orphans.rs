@@ -14,9 +14,12 @@ use kube::runtime::events::EventType;
 use kube::runtime::{Config, watcher};
 use kube::{Api, ResourceExt};
 use roadstead_api::managed_by::{ListManagedBy, ManagedKind};
+use roadstead_protocol::access::managed_by::ManagedBy;
+use roadstead_protocol::access::team::named_in;
 
 use self::kinds::{Ending, ManagingKind};
 use super::leader_lookup::{self, AdminClientCache, Unavailable};
+use super::membership::RegistryRef;
 use super::{EVENT_ACTION, ReconcileError};
 use crate::crd::Registry;
 use crate::kubernetes::error_text::error_text;
@@ -107,20 +110,48 @@ async fn list_managed<'k>(
     let namespace = registry.namespace().unwrap_or_default();
     let api = Api::<DynamicObject>::namespaced_with(operator.client.clone(), &namespace, &kind.resource);
     let title = |object: DynamicObject| {
-        let is_of_registry = object.data["spec"]["registry"] == registry.name_any();
+        let named = RegistryRef::of(&namespace, object.data["spec"]["registry"].as_str().unwrap_or_default());
+        let is_of_registry = !named.is_elsewhere() && named.name == registry.name_any();
         is_of_registry.then(|| format!("{}/{}", kind.resource.kind, object.name_any()))
     };
     let objects = list_summaries(&api, title).await;
     let objects =
         objects.map_err(|error| ReconcileError::api(&format!("list the {}", kind.resource.plural), &error))?;
 
-    let managed = records.into_iter().map(|(name, by)| Managed {
-        kind,
-        name,
-        has_object: objects.contains(&by.object),
-        object: by.object,
-    });
-    Ok(managed.collect())
+    let mut managed = Vec::new();
+    for (name, ManagedBy { object, .. }) in records {
+        let has_object = match of_team(&object) {
+            None => objects.contains(&object),
+            Some((namespace, own)) => {
+                let api = Api::<DynamicObject>::namespaced_with(operator.client.clone(), namespace, &kind.resource);
+                !matches!(api.get_metadata_opt(own).await, Ok(None))
+            }
+        };
+        managed.push(Managed { kind, name, object, has_object });
+    }
+    Ok(managed)
+}
+
+/// The namespace and the name in a record such as `RegistryRobot/shop/ci`, which only the objects of teams have.
+fn of_team(object: &str) -> Option<(&str, &str)> {
+    object.split_once('/')?.1.split_once('/')
+}
+
+/// Ends what the objects of one namespace have made for a team.
+pub(super) async fn end_objects_from(
+    admin_client: &AdminClient,
+    team: &str,
+    namespace: &str,
+) -> Result<(), ReconcileError> {
+    for kind in ManagingKind::all().iter().filter(|kind| kind.serves_teams) {
+        let records = admin_client.call(ListManagedBy { kind: ManagedKind(kind.plural) }).await?;
+        for (name, by) in records.map(|records| records.managed).unwrap_or_default() {
+            if named_in(&name) == Some(team) && of_team(&by.object).is_some_and(|(from, _)| from == namespace) {
+                (kind.end)(admin_client, name).await?;
+            }
+        }
+    }
+    Ok(())
 }
 
 /// When the orphans of a Registry are searched for.

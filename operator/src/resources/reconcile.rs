@@ -12,6 +12,7 @@ use serde::Serialize;
 use serde_json::json;
 
 use super::leader_lookup::Unavailable;
+use super::membership::RegistryRef;
 use super::{ADOPT_ANNOTATION, AccessResource, AccessStatus, Ownership, ReconcileError, Reconciled, ownership};
 use crate::crd::access::Applied;
 use crate::kubernetes::error_text::error_text;
@@ -35,6 +36,8 @@ pub struct Reconciliation<'a, K: AccessResource> {
     written: K::Status,
     /// The object that the registry has recorded as the manager.
     pub(super) managed_by: Option<ManagedBy>,
+    /// The name of the account or policy. For the object of a team, it begins with that team once the registry is connected.
+    name: String,
     /// Whether the account or policy was found or made to match this object.
     is_confirmed: bool,
 }
@@ -48,7 +51,24 @@ impl<'a, K: AccessResource> Reconciliation<'a, K> {
 
     pub fn new(object: &'a K, operator: &'a Operator) -> Self {
         let status = object.status().cloned().unwrap_or_default();
-        Self { object, operator, written: status.clone(), status, managed_by: None, is_confirmed: false }
+        Self {
+            object,
+            operator,
+            written: status.clone(),
+            status,
+            managed_by: None,
+            name: object.name_in_registry(),
+            is_confirmed: false,
+        }
+    }
+
+    pub fn name(&self) -> String {
+        self.name.clone()
+    }
+
+    /// Whether the object is in the namespace of a team, and not in that of its Registry.
+    pub fn is_of_team(&self) -> bool {
+        RegistryRef::of(&self.namespace(), self.object.registry()).is_elsewhere()
     }
 
     pub fn namespace(&self) -> String {
@@ -75,6 +95,7 @@ impl<'a, K: AccessResource> Reconciliation<'a, K> {
                 return Err(error);
             }
         };
+        self.name = admin_client.full_name(&self.object.name_in_registry());
         self.finalizer(true).await?;
         crate::crd::no_value::check(self.object).map_err(|why| ReconcileError::new("Refused", why))?;
         self.managed_by = self.read_managed_by(&admin_client).await?;
@@ -99,7 +120,10 @@ impl<'a, K: AccessResource> Reconciliation<'a, K> {
         admin_client: Result<AdminClient, Unavailable>,
     ) -> Result<(), ReconcileError> {
         match admin_client {
-            Ok(admin_client) => K::remove(self, Some(&admin_client)).await?,
+            Ok(admin_client) => {
+                self.name = admin_client.full_name(&self.object.name_in_registry());
+                K::remove(self, Some(&admin_client)).await?;
+            }
             // The accounts were deleted with the registry.
             Err(Unavailable::Gone(_)) => K::remove(self, None).await?,
             Err(Unavailable::Temporary(error)) => return Err(error),

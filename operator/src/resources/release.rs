@@ -15,6 +15,7 @@ use crate::registry::admin_client::AdminClient;
 impl AccessResource for RegistryRelease {
     type Status = DocumentStatus;
     const KIND: &str = "releases";
+    const SERVES_TEAMS: bool = true;
 
     fn registry(&self) -> &str {
         &self.spec.registry

@@ -18,7 +18,7 @@ impl ReconciledKind for Retentions {
         reconciliation: &mut Reconciliation<'_, RegistryRetention>,
         admin_client: &AdminClient,
     ) -> Result<Reconciled, ReconcileError> {
-        let name = reconciliation.object.name_any();
+        let name = reconciliation.name();
         let body: RetentionBody = read_spec(&reconciliation.object.spec, &[])?;
         // In the form that the registry returns.
         let wanted = RetentionBody::of(&body.parse(true).map_err(refused)?);

@@ -24,6 +24,7 @@ use crate::runtime::operator::RESYNC_INTERVAL;
 impl AccessResource for RegistryRobot {
     type Status = RegistryRobotStatus;
     const KIND: &str = "robots";
+    const SERVES_TEAMS: bool = true;
 
     fn registry(&self) -> &str {
         &self.spec.registry
@@ -41,7 +42,10 @@ impl AccessResource for RegistryRobot {
         reconciliation: &mut Reconciliation<'_, Self>,
         admin_client: &AdminClient,
     ) -> Result<Reconciled, ReconcileError> {
-        let name = reconciliation.object.robot_name();
+        let name = reconciliation.name();
+        if reconciliation.is_of_team() {
+            check_for_team(reconciliation.object).map_err(refused)?;
+        }
         let fields = fields(reconciliation.object, &reconciliation.title()).map_err(refused)?;
         let existing = user::find_account(reconciliation, admin_client, Robot, &name, &fields).await?;
 
@@ -76,6 +80,25 @@ impl AccessResource for RegistryRobot {
     }
 }
 
+/// The robot of a team keeps its Secrets to its own namespace. Pure.
+fn check_for_team(robot: &RegistryRobot) -> Result<(), &'static str> {
+    let mut namespaces = robot.spec.pull_secret.iter().flat_map(|wanted| &wanted.namespaces);
+    if namespaces.any(|namespace| Some(namespace) != robot.metadata.namespace.as_ref()) {
+        return Err(
+            "spec.pullSecret.namespaces: the robot of a team has its Secret only in its own namespace; remove the field",
+        );
+    }
+    if robot.spec.token_secret.is_some() {
+        return Err(
+            "spec.tokenSecret: only a robot in the namespace of the Registry can bring its own token; remove the field",
+        );
+    }
+    if robot.spec.grants.is_empty() {
+        return Err("spec.grants: the robot of a team needs a grant on the repositories of that team");
+    }
+    Ok(())
+}
+
 /// The desired settings of the account.
 fn fields(robot: &RegistryRobot, title: &str) -> Result<ChangeAccountFields, String> {
     let grants: Vec<Grant> = robot.spec.grants.iter().flat_map(Grant::split).collect();
@@ -92,7 +115,7 @@ fn fields(robot: &RegistryRobot, title: &str) -> Result<ChangeAccountFields, Str
 }
 
 /// Merges all errors into one, with the reason of the first.
-fn merge_errors(errors: Vec<ReconcileError>) -> Result<(), ReconcileError> {
+pub(super) fn merge_errors(errors: Vec<ReconcileError>) -> Result<(), ReconcileError> {
     let Some(reason) = errors.first().map(|error| error.reason) else { return Ok(()) };
     let messages: Vec<String> = errors.into_iter().map(|error| error.message).collect();
     Err(ReconcileError::new(reason, messages.join("; ")))
@@ -145,7 +168,11 @@ async fn target_namespaces(
     secret: &str,
 ) -> (Vec<TargetNamespace>, Vec<ReconcileError>) {
     let own = reconciliation.namespace();
-    let namespaces = if wanted.namespaces.is_empty() { vec![own.clone()] } else { wanted.namespaces.clone() };
+    let namespaces = if wanted.namespaces.is_empty() || reconciliation.is_of_team() {
+        vec![own.clone()]
+    } else {
+        wanted.namespaces.clone()
+    };
 
     let mut targets = Vec::new();
     let mut errors = Vec::new();

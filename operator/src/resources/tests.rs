@@ -6,6 +6,7 @@ mod applied_again;
 mod documents;
 mod left_behind;
 mod scanners;
+mod teams;
 mod world;
 
 use serde_json::{Value, json};

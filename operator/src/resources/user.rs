@@ -143,6 +143,7 @@ pub(super) async fn find_account<K: AccessResource>(
             Ok(found)
         }
         Ownership::Unmanaged => Err(reconciliation.already_exists(kind.into_str(), name)),
+        Ownership::Absent if admin_client.team().is_some() => Ok(None),
         Ownership::Absent => {
             // Users and robots share one namespace for names.
             let other = if kind == AccountKind::User { AccountKind::Robot } else { AccountKind::User };

@@ -42,7 +42,7 @@ impl ReconciledKind for Webhooks {
         reconciliation: &mut Reconciliation<'_, RegistryWebhook>,
         admin_client: &AdminClient,
     ) -> Result<Reconciled, ReconcileError> {
-        let name = reconciliation.object.name_any();
+        let name = reconciliation.name();
         let spec = &reconciliation.object.spec;
         let mut wanted: WebhookBody = read_spec(spec, &["secretName"])?;
         let secret_name = spec.fields.get("secretName").and_then(serde_json::Value::as_str);
@@ -78,7 +78,7 @@ impl ReconciledKind for Webhooks {
 
 /// Whether the secrets of a webhook are encrypted with a key that the registry no longer has.
 async fn lacks_key(admin_client: &AdminClient, name: &str) -> Result<bool, ReconcileError> {
-    let status = admin_client.call(GetStatus {}).await?;
+    let status = admin_client.for_team(None).call(GetStatus {}).await?;
     Ok(status.is_some_and(|status| status.webhooks_without_key.iter().any(|listed| listed == name)))
 }
 

@@ -56,6 +56,8 @@ pub fn stalls_after(reason: &str) -> Duration {
         | "ForeignSecret"
         | "NamespaceMissing"
         | "NoConsent"
+        | "NotInTeam"
+        | "PullSecretFails"
         | "SecretTaken" => SETTLE_TIME,
         // Work is under way, or it is the Registry that has to report a failure.
         "Working" | "Writing" | "RegistryNotReady" | "Paused" => NEVER,

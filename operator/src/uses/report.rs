@@ -6,16 +6,17 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context, ensure};
 use clap::Args;
-use kube::api::{Api, ListParams};
 use kube::{Client, ResourceExt};
 use roadstead_api::call;
-use roadstead_api::uses::{ClusterReport, PutClusterImageUsage};
+use roadstead_api::endpoint::Endpoint;
+use roadstead_api::uses::{ClusterReport, DeleteClusterImageUsage, PutClusterImageUsage};
 use roadstead_config::input::certificates::reqwest_certificates;
 
 use super::collect::collect;
-use crate::crd::Registry;
-use crate::kubernetes::error_text::error_text;
+use crate::crd::{Registry, RegistryTeam};
+use crate::kubernetes::requests::{api, list_summaries, scopes};
 use crate::resources::leader_lookup::{self, AdminClientCache, Unavailable};
+use crate::resources::membership::RegistryRef;
 use crate::runtime::operator::Operator;
 
 /// How often the workloads are read. The image of a younger pod may not be reported yet.
@@ -26,71 +27,124 @@ const REPORT_INTERVAL: Duration = Duration::from_mins(15);
 
 const REPORT_TIMEOUT: Duration = Duration::from_mins(1);
 
+/// How often the operator looks for the first Registry to report to.
+const IDLE_INTERVAL: Duration = Duration::from_secs(30);
+
+/// The Registries that get reports.
+#[derive(Clone, Copy, Debug)]
+pub struct Audience<'a> {
+    /// Empty means all.
+    pub namespaces: &'a [String],
+    /// Only those with a RegistryTeam, whose retention waits for reports.
+    pub needs_teams: bool,
+}
+
+/// The last report to a Registry.
+struct Sent {
+    registry: Registry,
+    report: ClusterReport,
+    at: Instant,
+}
+
+struct Reporter<'a> {
+    operator: &'a Operator,
+    cluster: &'a str,
+    admin_clients: AdminClientCache,
+    /// By the UID of the Registry.
+    sent: HashMap<String, Sent>,
+}
+
 /// Reports to the Registries of this cluster, as long as the operator runs.
-pub async fn run(operator: &Operator, cluster: &str, namespaces: &[String], resources: &[String]) {
-    let admin_clients = AdminClientCache::default();
-    let mut sent: HashMap<String, (ClusterReport, Instant)> = HashMap::new();
+pub async fn run(operator: &Operator, cluster: &str, audience: Audience<'_>, resources: &[String]) {
+    let mut reporter = Reporter { operator, cluster, admin_clients: AdminClientCache::default(), sent: HashMap::new() };
     loop {
-        match collect(&operator.client, resources).await {
-            Ok(images) => {
-                let report = images.to_report();
-                Box::pin(report_to_all(operator, &admin_clients, (cluster, namespaces), &report, &mut sent)).await;
+        let pause = match Box::pin(reporter.report(audience, resources)).await {
+            Ok(0) => IDLE_INTERVAL,
+            Ok(_) => COLLECT_INTERVAL,
+            Err(error) => {
+                tracing::warn!(error = format!("{error:#}"), "could not report the used images");
+                COLLECT_INTERVAL
             }
-            Err(error) => tracing::warn!(error = format!("{error:#}"), "could not read the workloads of the cluster"),
-        }
-        tokio::time::sleep(COLLECT_INTERVAL).await;
+        };
+        tokio::time::sleep(pause).await;
     }
 }
 
-/// The Registries that the operator manages. An empty list of namespaces means all.
-async fn registries(operator: &Operator, namespaces: &[String]) -> Result<Vec<Registry>, kube::Error> {
-    let client = || operator.client.clone();
-    let apis = if namespaces.is_empty() {
-        vec![Api::<Registry>::all(client())]
-    } else {
-        namespaces.iter().map(|namespace| Api::namespaced(client(), namespace)).collect()
-    };
-    let mut all = Vec::new();
-    for api in apis {
-        all.extend(api.list(&ListParams::default()).await?.items);
+impl Audience<'_> {
+    async fn registries(self, client: &Client) -> Result<Vec<Registry>, kube::Error> {
+        let mut all = Vec::new();
+        for namespace in scopes(self.namespaces) {
+            let mut with_teams = Vec::new();
+            if self.needs_teams {
+                let registry_of = |team: RegistryTeam| {
+                    let own = team.namespace()?;
+                    let registry = RegistryRef::of(&own, &team.spec.registry);
+                    (!registry.is_elsewhere()).then(|| (Some(own.clone()), registry.name.to_owned()))
+                };
+                with_teams = match list_summaries(&api(client, namespace.as_ref()), registry_of).await {
+                    // Its custom resource definition need not be installed.
+                    Err(kube::Error::Api(status)) if status.code == 404 => Vec::new(),
+                    found => found?,
+                };
+                if with_teams.is_empty() {
+                    continue;
+                }
+            }
+
+            let is_wanted = |it: &Registry| !self.needs_teams || with_teams.contains(&(it.namespace(), it.name_any()));
+            all.extend(list_summaries(&api(client, namespace.as_ref()), |it| Some(it).filter(is_wanted)).await?);
+        }
+        Ok(all)
     }
-    Ok(all)
 }
 
-async fn report_to_all(
-    operator: &Operator,
-    admin_clients: &AdminClientCache,
-    (cluster, namespaces): (&str, &[String]),
-    report: &ClusterReport,
-    sent: &mut HashMap<String, (ClusterReport, Instant)>,
-) {
-    let registries = match registries(operator, namespaces).await {
-        Ok(registries) => registries,
-        Err(error) => {
-            tracing::warn!(error = error_text(&error), "could not list the Registries to report used images to");
-            return;
-        }
-    };
-    sent.retain(|uid, _| registries.iter().any(|registry| registry.uid().as_ref() == Some(uid)));
+impl Reporter<'_> {
+    /// Returns the number of Registries that have the current report.
+    async fn report(&mut self, audience: Audience<'_>, resources: &[String]) -> anyhow::Result<usize> {
+        let client = &self.operator.client;
+        let registries = audience.registries(client).await.context("could not list the Registries")?;
 
-    for registry in registries {
-        let uid = registry.uid().unwrap_or_default();
-        let name = registry.name_any();
-        if sent.get(&uid).is_some_and(|(last, at)| last == report && at.elapsed() < REPORT_INTERVAL) {
-            continue;
+        // Without its last team, a Registry would wait for further reports.
+        let is_former =
+            |uid: &String, _: &mut Sent| registries.iter().all(|registry| registry.uid().as_ref() != Some(uid));
+        for (_, Sent { registry, .. }) in self.sent.extract_if(is_former).collect::<Vec<_>>() {
+            if audience.needs_teams {
+                self.send(&registry, DeleteClusterImageUsage { cluster: self.cluster.to_owned() }, &()).await;
+            }
+        }
+        if registries.is_empty() {
+            return Ok(0);
         }
 
+        let report =
+            collect(client, resources).await.context("could not read the workloads of the cluster")?.to_report();
+        for registry in registries {
+            let uid = registry.uid().unwrap_or_default();
+            let is_current =
+                self.sent.get(&uid).is_some_and(|last| last.report == report && last.at.elapsed() < REPORT_INTERVAL);
+            if !is_current
+                && self.send(&registry, PutClusterImageUsage { cluster: self.cluster.to_owned() }, &report).await
+            {
+                self.sent.insert(uid, Sent { registry, report: report.clone(), at: Instant::now() });
+            }
+        }
+        Ok(self.sent.len())
+    }
+
+    /// Returns whether the registry has taken it.
+    async fn send<E: Endpoint>(&self, registry: &Registry, request: E, body: &E::Body) -> bool {
         let namespace = registry.namespace().unwrap_or_default();
-        let result = match leader_lookup::connect(operator, admin_clients, &namespace, &name).await {
-            Ok(admin_client) => admin_client.send(PutClusterImageUsage { cluster: cluster.to_owned() }, report).await,
-            Err(Unavailable::Gone(_)) => continue,
+        let name = registry.name_any();
+        let result = match leader_lookup::connect(self.operator, &self.admin_clients, &namespace, &name).await {
+            Ok(admin_client) => admin_client.send(request, body).await,
+            Err(Unavailable::Gone(_)) => return false,
             Err(Unavailable::Temporary(error)) => Err(error),
         };
-
-        match result {
-            Ok(()) => drop(sent.insert(uid, (report.clone(), Instant::now()))),
-            Err(error) => tracing::warn!(namespace, name, error = error.message, "could not report the used images"),
-        }
+        result
+            .inspect_err(|error| {
+                tracing::warn!(namespace, name, error = error.message, "could not report the used images");
+            })
+            .is_ok()
     }
 }
 

@@ -95,6 +95,13 @@ spec:
                       maxItems: 5
                       minItems: 1
                       type: array
+                    groupsFrom:
+                      description: |-
+                        Makes `{group}` stand for the groups from this issuer or from `ldap`: with `corp`, the group `corp:pay` gives `pay`. Without it,
+                        `{group}` stands for the groups of the registry.
+                      maxLength: 128
+                      minLength: 1
+                      type: string
                     repositories:
                       description: Patterns of repositories, such as `team/**` and `home/{user}/**`.
                       items:
@@ -253,6 +260,11 @@ spec:
                   The epoch of the index in which this object was last applied. A restore begins
                   a new one, and Secrets are then applied again.
                 type: string
+              namespaces:
+                description: "Of a team: the namespaces that it names and that consent."
+                items:
+                  type: string
+                type: array
               observedGeneration:
                 description: The generation of the spec that this status describes.
                 format: int64
@@ -267,7 +279,7 @@ spec:
                   acted on.
                 type: string
               usage:
-                description: "Of a quota: how much its fullest share uses."
+                description: "Of a quota or a team: how much its fullest share uses."
                 properties:
                   bytes:
                     description: The bytes of its blobs and manifests.

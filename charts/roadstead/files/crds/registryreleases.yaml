@@ -80,8 +80,8 @@ spec:
                 minLength: 1
                 type: string
               registry:
-                description: Name of the Registry, in the same namespace.
-                maxLength: 40
+                description: Name of the Registry. In the namespace of a team, write `NAMESPACE/NAME`.
+                maxLength: 104
                 minLength: 1
                 type: string
             required:
@@ -167,6 +167,11 @@ spec:
                   The epoch of the index in which this object was last applied. A restore begins
                   a new one, and Secrets are then applied again.
                 type: string
+              namespaces:
+                description: "Of a team: the namespaces that it names and that consent."
+                items:
+                  type: string
+                type: array
               observedGeneration:
                 description: The generation of the spec that this status describes.
                 format: int64
@@ -181,7 +186,7 @@ spec:
                   acted on.
                 type: string
               usage:
-                description: "Of a quota: how much its fullest share uses."
+                description: "Of a quota or a team: how much its fullest share uses."
                 properties:
                   bytes:
                     description: The bytes of its blobs and manifests.

@@ -61,7 +61,7 @@ spec:
                 type: array
               mode:
                 default: Report
-                description: "`Report` only shows what would be deleted. `Remove` deletes it, and needs `uses.enabled` in the chart or `ignoreRunning`."
+                description: "`Report` only shows what would be deleted. `Remove` deletes it, and needs a team, `uses.enabled` in the chart or `ignoreRunning`."
                 enum:
                 - Report
                 - Remove
@@ -75,8 +75,8 @@ spec:
                 maxItems: 50
                 type: array
               registry:
-                description: Name of the Registry, in the same namespace.
-                maxLength: 40
+                description: Name of the Registry. In the namespace of a team, write `NAMESPACE/NAME`.
+                maxLength: 104
                 minLength: 1
                 type: string
               remove:
@@ -239,6 +239,11 @@ spec:
                   The epoch of the index in which this object was last applied. A restore begins
                   a new one, and Secrets are then applied again.
                 type: string
+              namespaces:
+                description: "Of a team: the namespaces that it names and that consent."
+                items:
+                  type: string
+                type: array
               observedGeneration:
                 description: The generation of the spec that this status describes.
                 format: int64
@@ -253,7 +258,7 @@ spec:
                   acted on.
                 type: string
               usage:
-                description: "Of a quota: how much its fullest share uses."
+                description: "Of a quota or a team: how much its fullest share uses."
                 properties:
                   bytes:
                     description: The bytes of its blobs and manifests.

@@ -160,8 +160,8 @@ spec:
                 - message: "name and secretName mean the same: set only one"
                   rule: "!has(self.name) || !has(self.secretName)"
               registry:
-                description: Name of the Registry, in the same namespace.
-                maxLength: 40
+                description: Name of the Registry. In the namespace of a team, write `NAMESPACE/NAME`.
+                maxLength: 104
                 minLength: 1
                 type: string
               robotName:

@@ -14,6 +14,7 @@ use roadstead_api::replications::Replications;
 use roadstead_api::resource::Resource;
 use roadstead_api::retention::{RetentionBody, Retentions};
 use roadstead_api::stored::Stored;
+use roadstead_api::teams::Teams;
 use roadstead_api::webhooks::Webhooks;
 use roadstead_protocol::access::messages::AccountKind;
 use roadstead_protocol::access::policy::{Policy, Rule, Verbs};
@@ -40,11 +41,12 @@ pub struct ManagingKind {
     pub resource: ApiResource,
     /// Its plural in the API of the registry.
     pub plural: &'static str,
+    pub serves_teams: bool,
     pub end: End,
 }
 
 impl ManagingKind {
-    pub fn all() -> [Self; 11] {
+    pub fn all() -> [Self; 12] {
         [
             Self::of::<RegistryRobot>(|client, name| Box::pin(delete_account(client, AccountKind::Robot, name))),
             Self::of::<RegistryUser>(|client, name| Box::pin(delete_account(client, AccountKind::User, name))),
@@ -54,6 +56,7 @@ impl ManagingKind {
             Self::deleted::<Stored<Exception>>(),
             Self::deleted::<Stored<Limit>>(),
             Self::deleted::<Quotas>(),
+            Self::deleted::<Teams>(),
             Self::of::<RegistryPolicy>(|client, name| Box::pin(narrow::<Policies>(client, name, guard_of_policy))),
             Self::of::<RegistryRetention>(|client, name| {
                 Box::pin(narrow::<Retentions>(client, name, guard_of_retention))
@@ -63,7 +66,7 @@ impl ManagingKind {
     }
 
     fn of<K: AccessResource>(end: End) -> Self {
-        Self { resource: ApiResource::erase::<K>(&()), plural: K::KIND, end }
+        Self { resource: ApiResource::erase::<K>(&()), plural: K::KIND, serves_teams: K::SERVES_TEAMS, end }
     }
 
     fn deleted<R: ReconciledKind>() -> Self {

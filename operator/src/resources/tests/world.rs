@@ -201,11 +201,12 @@ impl World {
 
     pub fn admin_client(&self) -> AdminClient {
         let world = self.clone();
-        let transport = move |call: ApiCall| -> BoxFuture<'static, Result<ApiReply, CallError>> {
-            let (status, body) = world.0.lock().unwrap().registry(&call);
-            let body = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
-            Box::pin(async move { Ok(ApiReply { status, body: body.into() }) })
-        };
+        let transport =
+            move |_team: Option<String>, call: ApiCall| -> BoxFuture<'static, Result<ApiReply, CallError>> {
+                let (status, body) = world.0.lock().unwrap().registry(&call);
+                let body = if body.is_null() { Vec::new() } else { body.to_string().into_bytes() };
+                Box::pin(async move { Ok(ApiReply { status, body: body.into() }) })
+            };
         AdminClient::new(Arc::new(transport), "registry.example.com")
     }
 }

@@ -1,0 +1,47 @@
+//! Which namespaces act for a team.
+
+use serde_json::json;
+
+use super::super::leader_lookup::AdminClientCache;
+use super::super::membership::{self, RegistryRef};
+use super::world::World;
+
+/// The team `shop` of the Registry `images/images` has taken in the namespaces `shop` and `left`.
+fn world() -> World {
+    let world = World::default();
+    world.object("registryteams", "RegistryTeam", "shop", &json!({ "registry": "images" }));
+    world.change("registryteams/shop", &json!({ "status": { "namespaces": ["shop", "left"] } }));
+
+    for (namespace, consent) in [("shop", json!("shop")), ("intruder", json!("shop")), ("left", json!(null))] {
+        world.namespace(namespace, "images");
+        let labels = json!({ "metadata": { "labels": { "team.roadstead.dev/images": consent } } });
+        world.change(&format!("namespaces/{namespace}"), &labels);
+    }
+    world
+}
+
+#[tokio::test]
+async fn a_namespace_acts_for_a_team_only_if_the_team_has_taken_it_in_and_it_consents() {
+    let operator = world().operator();
+    for (namespace, registry, expected) in [
+        ("shop", "images/images", Ok("shop")),
+        ("shop", "images/other", Err("NotInTeam")),
+        ("shop", "other/images", Err("NotInTeam")),
+        ("intruder", "images/images", Err("NotInTeam")),
+        ("left", "images/images", Err("NotInTeam")),
+    ] {
+        let team = membership::team_of(&operator, RegistryRef::of(namespace, registry)).await;
+        let team = team.map_err(|why| why.into_error().reason);
+        assert_eq!(team, expected.map(str::to_owned), "{namespace} with {registry}");
+    }
+}
+
+#[tokio::test]
+async fn a_member_can_neither_apply_other_kinds_nor_put_a_path_into_the_name_of_a_registry() {
+    let operator = world().operator();
+    let clients = AdminClientCache::default();
+    for (registry, serves_teams) in [("images/images", false), ("images/../secrets/key", true), ("/images", true)] {
+        let connected = membership::connect(&operator, &clients, RegistryRef::of("shop", registry), serves_teams).await;
+        assert_eq!(connected.unwrap_err().into_error().reason, "Refused", "{registry}");
+    }
+}
