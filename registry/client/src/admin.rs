@@ -1,9 +1,9 @@
-//! Connects to running processes as an administrator: to the index nodes that the configuration names, or to the
-//! registry on this machine through the socket in its data directory.
+//! Connects to running processes as an administrator: to the index nodes that the configuration names, to the registry on this machine
+//! through the socket in its data directory, or to those sockets in the Pods of a Registry.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context, bail, ensure};
@@ -11,7 +11,8 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use std::path::{Path, PathBuf};
 
-use crate::peers;
+use crate::kubernetes::{KubernetesRegistry, PodDialer};
+use crate::{ConfigArgs, Failure, peers};
 use roadstead_config::Config;
 use roadstead_protocol::failure::FailureReason;
 use roadstead_protocol::rpc::client::{CallError, Peer};
@@ -26,9 +27,29 @@ const STATUS_CALL_TIMEOUT: Duration = Duration::from_secs(3);
 const LEADER_SEARCH_TIMEOUT: Duration = Duration::from_secs(15);
 const LEADER_SEARCH_INTERVAL: Duration = Duration::from_millis(200);
 
+/// Selects the registry of an administrator, who needs no account.
+#[derive(Clone, Debug, clap::Args)]
+pub struct AdminArgs {
+    /// A Registry in Kubernetes, with the access of kubectl. Without a namespace, that of the kubeconfig is used.
+    #[arg(long, value_name = "[NAMESPACE/]NAME")]
+    pub kubernetes: Option<KubernetesRegistry>,
+    #[command(flatten)]
+    pub config: ConfigArgs,
+}
+
+impl AdminArgs {
+    pub async fn connect(&self) -> Result<AdminClient, Failure> {
+        Ok(match &self.kubernetes {
+            Some(registry) => AdminClient::in_kubernetes(registry).await?,
+            None => AdminClient::new(&self.config.clone().load()?).await?,
+        })
+    }
+}
+
 /// A client of the nodes' administration calls.
 pub struct AdminClient {
     dialer: Arc<dyn Dialer>,
+    peers: Mutex<BTreeMap<String, Peer>>,
     /// The addresses of the nodes that the configuration names.
     pub names: Vec<String>,
 }
@@ -56,7 +77,7 @@ impl AdminClient {
                      `roadstead login` where there is no data directory and no configuration"
                 );
             }
-            return Ok(Self { dialer: Arc::new(dialer), names: vec!["self".into()] });
+            return Ok(Self::of(Arc::new(dialer), vec!["self".into()]));
         }
 
         let dialer = peers::dialer(config, peers::identity(config)?);
@@ -67,11 +88,28 @@ impl AdminClient {
                 config.cluster.index.join(", ")
             );
         }
-        Ok(Self { dialer, names })
+        Ok(Self::of(dialer, names))
+    }
+
+    pub(crate) async fn in_kubernetes(registry: &KubernetesRegistry) -> anyhow::Result<Self> {
+        let mut admin = Self::of(Arc::new(PodDialer(registry.clone())), registry.index_pods().await?);
+
+        // The members are known by their addresses, and the leader is asked first.
+        let NodeStatus { mut members, leader, .. } = admin.call(&admin.names[0], STATUS_PATH, &()).await?;
+        if members.iter().any(|member| member.name != "self") {
+            members.sort_by_key(|member| Some(member.id) != leader);
+            admin.names = members.into_iter().map(|member| member.name).collect();
+        }
+        Ok(admin)
+    }
+
+    fn of(dialer: Arc<dyn Dialer>, names: Vec<String>) -> Self {
+        Self { dialer, peers: Mutex::default(), names }
     }
 
     pub fn peer(&self, name: &str) -> Peer {
-        Peer::new(name, Arc::clone(&self.dialer))
+        let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
+        peers.entry(name.to_owned()).or_insert_with(|| Peer::new(name, Arc::clone(&self.dialer))).clone()
     }
 
     /// Calls one node.

@@ -17,11 +17,11 @@ use futures::FutureExt;
 use futures::future::LocalBoxFuture;
 use serde::Serialize;
 
-use crate::admin::AdminClient;
+use crate::admin::{AdminArgs, AdminClient};
 use crate::api::login::registries::{Registries, stored_credentials};
 use crate::api::login::store::UserFile;
 use crate::terminal::{Progress, escape_invisible};
-use crate::{ConfigArgs, Failure, block_on};
+use crate::{Failure, block_on};
 use remote::{Credentials, Remote, origin_of};
 use roadstead_api::call;
 use roadstead_api::endpoint::{Document, Endpoint};
@@ -70,7 +70,7 @@ pub struct ApiArgs {
     #[arg(long, global = true)]
     pub json: bool,
     #[command(flatten)]
-    config: ConfigArgs,
+    pub(crate) admin: AdminArgs,
     /// The request contains a secret even though no account logs in.
     #[arg(skip)]
     brings_secret: bool,
@@ -114,12 +114,17 @@ impl ApiArgs {
     }
 
     async fn connect(&self) -> Result<ApiClient, Failure> {
-        // --data takes precedence over ROADSTEAD_URL.
-        if let Some(url) = self.url.as_ref().filter(|_| self.config.data.is_none()) {
+        // --kubernetes and --data take precedence over ROADSTEAD_URL.
+        if let Some(registry) = &self.admin.kubernetes {
+            let (admin, host) =
+                tokio::try_join!(AdminClient::in_kubernetes(registry), registry.read("{.spec.hostname}"))?;
+            return Ok(ApiClient::Admin(admin, Vec::from_iter(Origin::parse(&format!("https://{host}")))));
+        }
+        if let Some(url) = self.url.as_ref().filter(|_| self.admin.config.data.is_none()) {
             return Ok(ApiClient::Http(self.remote(url).await?));
         }
 
-        let is_named = self.config.names_a_registry()?;
+        let is_named = self.admin.config.names_a_registry()?;
         if !is_named && !has_data_directory() {
             let url = Registries::read()?
                 .default_url()
@@ -131,7 +136,7 @@ impl ApiArgs {
             eprintln!("roadstead: using the registry in ./data; for {url}, where you are logged in, add --url");
         }
 
-        let config = self.config.clone().load()?;
+        let config = self.admin.config.clone().load()?;
         let local =
             [format!("http://{}", config.server.listen), format!("http://localhost:{}", config.server.listen.port())];
         let origins = config.server.public_url.iter().chain(&local).filter_map(|url| Origin::parse(url)).collect();

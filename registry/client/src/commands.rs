@@ -161,7 +161,7 @@ enum ClientCommand {
     #[command(subcommand)]
     Limit(limits::LimitCommand),
     /// Show the state of a registry: what is stored, its index nodes, and its backups.
-    Status(status::StatusArgs),
+    Status(ApiArgs),
     /// Show what needs attention, such as open access, failing webhooks and expiring robots.
     Overview(ApiArgs),
     /// Show the accounts and repositories with the most requests and bytes in the last minutes.
@@ -274,7 +274,7 @@ fn dispatch(verb: ClientCommand, server: &ServerCommands) -> Result<(), Failure>
         ClientCommand::Gate(verb) => verb.run(),
         ClientCommand::Limit(verb) => verb.run(),
         ClientCommand::Exception(verb) => verb.run(),
-        ClientCommand::Status(arguments) => status::run(arguments),
+        ClientCommand::Status(arguments) => status::run(&arguments),
         ClientCommand::Overview(api) => overview::run(&api),
         ClientCommand::Traffic(arguments) => activity::traffic(arguments),
         ClientCommand::Refusals(arguments) => activity::refusals(arguments),

@@ -9,6 +9,7 @@ pub(crate) mod authors;
 pub mod commands;
 pub(crate) mod connection_test;
 mod image_argument;
+pub mod kubernetes;
 pub mod markdown;
 pub(crate) mod names;
 pub mod peers;

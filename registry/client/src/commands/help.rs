@@ -50,6 +50,7 @@ exception add CVE-2021-44228 --repository 'prod/**' --expires 30d --reason unrea
 exception import app.openvex.json --repository 'prod/**'
 scanner --url registry.example.com --database ghcr.io/aquasecurity/trivy-db:2
 team apply shop team.yaml
+overview --kubernetes images/images
 user create alice --administrator
 token create --expires 90d
 policy apply team policy.yaml

@@ -1,32 +1,20 @@
 //! `roadstead status`: the state of a running registry.
 
-use std::process::Command;
+use anyhow::ensure;
 
-use anyhow::{Context, ensure};
-use clap::Args;
-
-use crate::Failure;
 use crate::api::{ApiArgs, print_json};
+use crate::kubernetes::KubernetesRegistry;
 use crate::resource::ResourceCommands;
 use crate::table::{print_rows, print_table};
 use crate::terminal::print_line;
+use crate::{Failure, block_on};
 use roadstead_api::mirrors::Mirrors;
 use roadstead_api::status::{BackupBody, CacheBody, GetStatus, NodeBody, StatusBody};
 use roadstead_types::display::display_size as size;
 
-#[derive(Debug, Args)]
-pub(crate) struct StatusArgs {
-    /// Show a Registry in Kubernetes, with the access of kubectl. Without a namespace, that of the kubeconfig is used.
-    #[arg(long, value_name = "[NAMESPACE/]NAME")]
-    kubernetes: Option<String>,
-    #[command(flatten)]
-    api: ApiArgs,
-}
-
-pub(crate) fn run(arguments: StatusArgs) -> Result<(), Failure> {
-    let StatusArgs { kubernetes, api } = arguments;
-    if let Some(registry) = kubernetes {
-        return run_in_kubernetes(&registry, api.json).map_err(Failure::Run);
+pub(crate) fn run(api: &ApiArgs) -> Result<(), Failure> {
+    if let Some(registry) = &api.admin.kubernetes {
+        return Ok(block_on(run_in_kubernetes(registry, api.json))?);
     }
     api.run(|client| async move {
         let status = client.call(GetStatus {}).await?;
@@ -141,32 +129,15 @@ fn print_status(status: StatusBody) {
     print_rows(["BACKUP", "CREATED", "EXPIRES", "STATE"], backups.into_iter().map(backup));
 }
 
-/// Runs kubectl, which has the access of the reader. First the conditions of the Registry, then this command in one of its Pods.
-fn run_in_kubernetes(registry: &str, as_json: bool) -> anyhow::Result<()> {
-    let (namespace, name) =
-        registry.split_once('/').map_or((None, registry), |(namespace, name)| (Some(namespace), name));
-    let is_name = |text: &str| {
-        !text.is_empty() && text.bytes().all(|b| b.is_ascii_lowercase() || b.is_ascii_digit() || b == b'-' || b == b'.')
-    };
-    ensure!(namespace.is_none_or(is_name) && is_name(name), "{registry:?} is not the name of a Registry");
-
-    let kubectl = |arguments: &[&str]| {
-        let mut command = Command::new("kubectl");
-        command.args(namespace.map(|namespace| format!("--namespace={namespace}"))).args(arguments);
-        command.status().context("could not run kubectl; install it, or run `roadstead status --url`")
-    };
-
-    let conditions = "jsonpath={range .status.conditions[*]}{.type}={.status} {.message}{\"\\n\"}{end}";
+/// First the conditions of the Registry, which tell most when it does not answer. Then this command in one of its Pods.
+async fn run_in_kubernetes(registry: &KubernetesRegistry, as_json: bool) -> anyhow::Result<()> {
     if !as_json {
-        let status = kubectl(&["get", &format!("registries.roadstead.dev/{name}"), "-o", conditions])?;
-        ensure!(status.success(), "could not read the Registry {name}");
-        println!();
+        println!("{}", registry.read("{range .status.conditions[*]}{.type}={.status} {.message}{\"\\n\"}{end}").await?);
     }
 
-    // kubectl chooses a Pod of the Service.
-    let service = format!("service/{name}");
-    let mut exec = vec!["exec", &service, "--pod-running-timeout=5s", "-c", "roadstead", "--", "roadstead", "status"];
-    exec.extend(as_json.then_some("--json"));
-    ensure!(kubectl(&exec)?.success(), "could not get the status from a Pod of the Registry {name}");
+    let name = &registry.name;
+    let arguments: &[&str] = if as_json { &["status", "--json"] } else { &["status"] };
+    let is_shown = registry.run_in(&format!("service/{name}"), arguments).await?;
+    ensure!(is_shown, "could not get the status from a Pod of the Registry {name}");
     Ok(())
 }

@@ -1,5 +1,4 @@
-//! The socket in the data directory of a registry of one process. Administrators on the host use it with the protocol
-//! of index nodes.
+//! The socket in the data directory of a process with an index. Administrators on the host use it with the protocol of index nodes.
 
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
@@ -9,7 +8,6 @@ use roadstead_client::admin::socket_path;
 use tokio::net::UnixListener;
 use tokio_util::sync::CancellationToken;
 
-use roadstead_index::local::LocalIndex;
 use roadstead_index::rpc_server::NodeRpcServer;
 use roadstead_protocol::rpc::server::{self, SocketListener};
 
@@ -22,7 +20,7 @@ pub(crate) struct AdminSocket {
 impl AdminSocket {
     /// Opens the socket. This process has locked the data directory, so an existing socket was left by one that has
     /// stopped. The registry also runs without a socket, for example when the path is too long for one.
-    pub fn new(data: &Path, local: LocalIndex) -> Option<Self> {
+    pub fn new(data: &Path, answers: Arc<NodeRpcServer>) -> Option<Self> {
         let path = socket_path(data);
         let _ = std::fs::remove_file(&path);
         let opened = UnixListener::bind(&path).and_then(|listener| {
@@ -31,7 +29,7 @@ impl AdminSocket {
         });
 
         match opened {
-            Ok(listener) => Some(Self { listener, answers: Arc::new(NodeRpcServer::new(local, "self")) }),
+            Ok(listener) => Some(Self { listener, answers }),
             Err(error) => {
                 tracing::warn!(path = %path.display(), %error, "could not open the socket for administrators; commands cannot connect to \
                      this process");

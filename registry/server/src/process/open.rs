@@ -37,6 +37,7 @@ use roadstead_index::level_raise::LevelRaise;
 use roadstead_index::metrics::IndexMetrics;
 use roadstead_index::old_data::{self, OldData, OldMember};
 use roadstead_index::remote::{RemoteIndex, RemoteOptions};
+use roadstead_index::rpc_server::NodeRpcServer;
 use roadstead_protocol::access::messages::ListKeys;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::rpc::dial::{Dialer, resolve_nodes};
@@ -168,7 +169,8 @@ pub(super) async fn open_local(
     if let Some(local) = index.local() {
         local.report_encryption_keys(SecretCipher::new(&config.access.encryption_keys).key_ids());
     }
-    let socket = index.local().and_then(|local| AdminSocket::new(&config.server.data, local.clone()));
+    let answers = index.local().map(|local| Arc::new(NodeRpcServer::new(local.clone(), "self")));
+    let socket = answers.and_then(|answers| AdminSocket::new(&config.server.data, answers));
     let store = Arc::clone(&parts.store);
     let work = Some(parts.into_work(&config, &index));
     let app = app(config, registry, index, store, metrics, drain).await?;

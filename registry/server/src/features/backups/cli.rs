@@ -9,10 +9,11 @@ use anyhow::{Context, bail};
 use clap::Subcommand;
 use serde_json::json;
 
-use roadstead_client::admin::AdminClient;
+use roadstead_client::admin::{AdminArgs, AdminClient};
 use roadstead_client::api::print_json;
+use roadstead_client::kubernetes::KubernetesRegistry;
 use roadstead_client::times::parse_duration;
-use roadstead_client::{ConfigArgs, Failure, block_on};
+use roadstead_client::{Failure, block_on};
 use roadstead_config::{Config, StorageKind};
 use roadstead_index::archive::restore::{FoundBackup, find_backups};
 use roadstead_index::archive::verify::{Verifier, VerifyReport};
@@ -51,7 +52,7 @@ pub(crate) enum BackupCommand {
         #[arg(long)]
         json: bool,
         #[command(flatten)]
-        config: ConfigArgs,
+        admin: AdminArgs,
     },
     /// List the backups in the store.
     List {
@@ -62,7 +63,7 @@ pub(crate) enum BackupCommand {
         #[arg(long)]
         json: bool,
         #[command(flatten)]
-        config: ConfigArgs,
+        admin: AdminArgs,
     },
     /// Verify a backup, or the archive and all backups, and look for every object that they refer to. Exits with 1 when anything is
     /// damaged or missing.
@@ -79,37 +80,60 @@ pub(crate) enum BackupCommand {
         #[arg(long)]
         json: bool,
         #[command(flatten)]
-        config: ConfigArgs,
+        admin: AdminArgs,
     },
     /// Delete a backup. Objects that only this backup refers to are garbage-collected afterwards.
     Delete {
         name: String,
         #[command(flatten)]
-        config: ConfigArgs,
+        admin: AdminArgs,
     },
 }
 
 pub(crate) fn run(verb: BackupCommand) -> Result<(), Failure> {
-    Ok(match verb {
-        BackupCommand::Now { name, keep, json, config } => block_on(now(&config.load()?, name, keep, json)),
-        BackupCommand::List { cluster, json, config } => block_on(list(&config.load()?, cluster, json)),
-        BackupCommand::Verify { name, objects: _, cluster, json, config } => {
-            block_on(verify(&config.load()?, name, cluster, json))
+    block_on(async {
+        match verb {
+            BackupCommand::Now { name, keep, json, admin } => now(&admin.connect().await?, name, keep, json).await?,
+            BackupCommand::Delete { name, admin } => delete(&admin.connect().await?, name).await?,
+            BackupCommand::List { cluster, json, admin } => match &admin.kubernetes {
+                Some(registry) => run_in_pod(registry, "list", None, cluster, json).await?,
+                None => list(&admin.config.load()?, cluster, json).await?,
+            },
+            BackupCommand::Verify { name, objects: _, cluster, json, admin } => match &admin.kubernetes {
+                Some(registry) => run_in_pod(registry, "verify", name, cluster, json).await?,
+                None => verify(&admin.config.load()?, name, cluster, json).await?,
+            },
         }
-        BackupCommand::Delete { name, config } => block_on(delete(&config.load()?, name)),
-    }?)
+        Ok(())
+    })
 }
 
-async fn delete(config: &Config, name: String) -> anyhow::Result<()> {
-    AdminClient::new(config).await?.call_leader::<_, ()>(BACKUP_DELETE_PATH, &name).await?;
+/// Only the Pods of a Registry can read its store.
+async fn run_in_pod(
+    registry: &KubernetesRegistry,
+    verb: &str,
+    name: Option<String>,
+    cluster: Option<String>,
+    as_json: bool,
+) -> Result<(), Failure> {
+    let cluster = cluster.map(|cluster| format!("--cluster={cluster}"));
+    let arguments =
+        [Some("backup"), Some(verb), as_json.then_some("--json"), cluster.as_deref(), Some("--"), name.as_deref()];
+
+    let pods = registry.index_pods().await?;
+    let is_done = registry.run_in(&pods[0], &arguments.into_iter().flatten().collect::<Vec<_>>()).await?;
+    if is_done { Ok(()) } else { Err(Failure::AlreadyReported) }
+}
+
+async fn delete(admin: &AdminClient, name: String) -> anyhow::Result<()> {
+    admin.call_leader::<_, ()>(BACKUP_DELETE_PATH, &name).await?;
     println!("deleted {name}");
     Ok(())
 }
 
-async fn now(config: &Config, name: Option<String>, keep: Option<Duration>, as_json: bool) -> anyhow::Result<()> {
-    let admin = AdminClient::new(config).await?;
+async fn now(admin: &AdminClient, name: Option<String>, keep: Option<Duration>, as_json: bool) -> anyhow::Result<()> {
     let keep = keep.map(|keep| u64::try_from(keep.as_millis()).unwrap_or(u64::MAX));
-    let (name, snapshot) = create(&admin, &CreateBackup { name, keep }).await?;
+    let (name, snapshot) = create(admin, &CreateBackup { name, keep }).await?;
     if as_json {
         println!("{}", json!({ "name": name, "position": snapshot.position, "bytes": snapshot.length }));
     } else {

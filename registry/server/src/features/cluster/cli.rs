@@ -4,18 +4,18 @@ mod status;
 #[cfg(test)]
 #[allow(clippy::unwrap_used)]
 mod tests;
+mod tunnel;
 
 use std::time::{Duration, Instant};
 
-use anyhow::{Context, bail};
+use anyhow::{Context, anyhow, bail};
 use clap::Subcommand;
 use serde_json::{Value, json};
 
 use crate::features::backups;
 use crate::features::encryption::agreement::{self, HOW_TO_CREATE_KEY, HOW_TO_SHARE_KEY};
-use roadstead_client::admin::{AdminClient, find_member};
+use roadstead_client::admin::{AdminArgs, AdminClient, find_member};
 use roadstead_client::{ConfigArgs, Failure, block_on};
-use roadstead_config::Config;
 use roadstead_index::level_raise;
 use roadstead_index::raft::membership::PROMOTION_MAX_LAG;
 use roadstead_protocol::failure::FailureReason;
@@ -58,7 +58,7 @@ enum IndexCommand {
     /// Show the status of all nodes. Without --json, exits with 1 when there is no leader or no quorum.
     Status {
         #[command(flatten)]
-        config: ConfigArgs,
+        admin: AdminArgs,
     },
     /// Add an empty node as a learner, and wait until it has caught up.
     Add {
@@ -92,12 +92,12 @@ enum IndexCommand {
         /// The id, address or host of the new leader. Default: the voter with the most complete log.
         member: Option<String>,
         #[command(flatten)]
-        config: ConfigArgs,
+        admin: AdminArgs,
     },
     /// Take a snapshot on every node, so that the log can be compacted.
     Snapshot {
         #[command(flatten)]
-        config: ConfigArgs,
+        admin: AdminArgs,
     },
     /// Enable a feature level that every member supports. Versions that do not support it can no longer run in this
     /// cluster, so it first makes a backup, which is kept for seven days.
@@ -106,11 +106,17 @@ enum IndexCommand {
         #[arg(long)]
         level: Option<u32>,
         #[command(flatten)]
-        config: ConfigArgs,
+        admin: AdminArgs,
     },
     /// Accept the clock of the leader, although it disagrees with most other members. Expiry, which was paused,
     /// continues.
     AcceptTime {
+        #[command(flatten)]
+        admin: AdminArgs,
+    },
+    /// Join standard input and output to the socket for administrators. `--kubernetes` runs this in a Pod.
+    #[command(hide = true)]
+    Tunnel {
         #[command(flatten)]
         config: ConfigArgs,
     },
@@ -136,20 +142,6 @@ impl Output {
 }
 
 pub(crate) fn run(IndexArgs { verb, json }: IndexArgs) -> Result<(), Failure> {
-    let (IndexCommand::Init { config, .. }
-    | IndexCommand::Status { config }
-    | IndexCommand::Add { config, .. }
-    | IndexCommand::Promote { config, .. }
-    | IndexCommand::Remove { config, .. }
-    | IndexCommand::Transfer { config, .. }
-    | IndexCommand::Snapshot { config }
-    | IndexCommand::Raise { config, .. }
-    | IndexCommand::AcceptTime { config }) = &verb;
-    let config = config.clone().load()?;
-    Ok(block_on(answer(verb, config, Output { json }))?)
-}
-
-async fn answer(verb: IndexCommand, config: Config, output: Output) -> anyhow::Result<()> {
     let changes_members = matches!(
         verb,
         IndexCommand::Init { .. }
@@ -158,14 +150,32 @@ async fn answer(verb: IndexCommand, config: Config, output: Output) -> anyhow::R
             | IndexCommand::Remove { .. }
             | IndexCommand::Transfer { .. }
     );
-    if changes_members && config.cluster.index.is_empty() {
-        bail!(
-            "cluster.index names no index nodes, and a registry of one process has no members to change; name the nodes of the cluster"
-        );
-    }
+    let target = match &verb {
+        IndexCommand::Tunnel { config } => return Ok(tunnel::run(&config.clone().load()?.server.data)?),
+        // In Kubernetes, the operator decides about the members.
+        IndexCommand::Init { config, .. }
+        | IndexCommand::Add { config, .. }
+        | IndexCommand::Promote { config, .. }
+        | IndexCommand::Remove { config, .. } => AdminArgs { kubernetes: None, config: config.clone() },
+        IndexCommand::Status { admin }
+        | IndexCommand::Transfer { admin, .. }
+        | IndexCommand::Snapshot { admin }
+        | IndexCommand::Raise { admin, .. }
+        | IndexCommand::AcceptTime { admin } => admin.clone(),
+    };
 
-    let admin = AdminClient::new(&config).await?;
+    if changes_members && target.kubernetes.is_none() && target.config.clone().load()?.cluster.index.is_empty() {
+        return Err(anyhow!(
+            "cluster.index names no index nodes, and a registry of one process has no members to change; name the nodes of the cluster"
+        )
+        .into());
+    }
+    block_on(async { Ok(answer(verb, target.connect().await?, Output { json }).await?) })
+}
+
+async fn answer(verb: IndexCommand, admin: AdminClient, output: Output) -> anyhow::Result<()> {
     match verb {
+        IndexCommand::Tunnel { .. } => Ok(()),
         IndexCommand::Init { cluster, .. } => init(&admin, cluster, output).await,
         IndexCommand::Status { .. } => status::status(&admin, output.json).await,
         IndexCommand::Add { node, replace, .. } => add(&admin, &node, replace, output).await,

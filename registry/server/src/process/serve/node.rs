@@ -10,6 +10,7 @@ use tokio_util::sync::CancellationToken;
 use super::{Process, SHUTDOWN_TIMEOUT, admin_rpc, bind, startup_message, systemd};
 use crate::features::backups::restore::recommended_command::restore_command;
 use crate::features::encryption::key_file;
+use crate::process::admin_socket::AdminSocket;
 use crate::process::certificate_metrics::CertificateMetrics;
 use crate::process::open;
 use crate::process::open::store_owner::ensure_store_owner;
@@ -103,6 +104,9 @@ pub(crate) async fn serve(mut process: Process, mut config: Config) -> anyhow::R
         Arc::new(WithProbes { node: Arc::clone(&answers), store: Arc::clone(&parts.store) }),
         stop_listening.clone(),
     ));
+    if let Some(socket) = AdminSocket::new(&config.server.data, Arc::clone(&answers)) {
+        tokio::spawn(socket.serve(stop_listening.clone()));
+    }
 
     startup_message::print_node(&name, address, process.admin_address);
     systemd::notify_ready();

@@ -11,6 +11,7 @@ mod quorum;
 mod slow_disks;
 mod snapshots;
 mod status;
+mod through_kubectl;
 mod upgrades;
 
 use crate::support::wait::{WAIT_TIMEOUT, within};

@@ -12,6 +12,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use tokio::net::UnixListener;
 
 use super::*;
+use roadstead_config::Config;
 use roadstead_protocol::failure::Failure;
 use roadstead_protocol::rpc::messages::{Fault, decode, encode};
 use roadstead_protocol::rpc::paths::STATUS_PATH;
