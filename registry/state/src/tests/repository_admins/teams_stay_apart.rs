@@ -182,6 +182,10 @@ fn run(seed: u64, forgets: Option<ObjectKind>) -> Result<usize, String> {
             return Err(failed(format!("{who} has changed or read something of bank with {command:?}")));
         }
 
+        if owner.is_none() && world.ask(GetAccount { name: "shop+a".into() }).is_some() {
+            return Err(failed("the next team of this name would take over a robot".into()));
+        }
+
         let of_admin = |admin: &str| own.filter(|_| owner.is_some_and(|owner| owner.0 == admin));
         let mut people = Vec::from(OWNERS.map(|(admin, _)| Actor { who: admin.into(), own: of_admin(admin) }));
         people.push(Actor { who: "team:shop".into(), own });
