@@ -104,24 +104,47 @@ pub(super) fn bounding_team(
         return Ok(None);
     }
 
-    let (name, record) = if let Some((name, _)) = team::split_name(&object.name) {
-        (name.to_owned(), teams::get(records, name)?.ok_or_else(|| invalid(format!("there is no team {name}")))?)
-    } else {
-        let has_one = |record: &TeamRecord| grants.iter().any(|grant| record.team.contains(&grant.repositories));
-        let candidates = if is_delegated { teams::all(records)? } else { Vec::new() };
-        let Some((name, record)) = candidates.into_iter().find(|(_, record)| has_one(record)) else { return Ok(None) };
-
-        if delegation::stored_grants(records, object)?.is_none() {
-            let wanted = team::object_name(&name, &object.name);
-            return Err(invalid(format!("{object} is about repositories of the team {name}; name it {wanted}")));
+    let (name, record) = match team::split_name(&object.name) {
+        Some((name, _)) => {
+            (name.to_owned(), teams::get(records, name)?.ok_or_else(|| invalid(format!("there is no team {name}")))?)
         }
-        (name, record)
+        None if !is_delegated => return Ok(None),
+        None => match entered_team(records, object, grants)? {
+            Some(found) => found,
+            None => return Ok(None),
+        },
     };
 
     match grants.iter().find(|grant| !record.team.contains(&grant.repositories)) {
         None => Ok(Some(record.id)),
         Some(Grant { repositories, .. }) => Err(invalid(format!(
-            "{object} belongs to the team {name}, and {repositories} is not within its repositories; leave that out"
+            "{object} would belong to the team {name}, and {repositories} is not within its repositories; leave that out"
         ))),
     }
+}
+
+/// The team that takes in an object without its name. One that is older than a team, and reaches beyond it, stays outside as long as it
+/// gains nothing there.
+fn entered_team(
+    records: &dyn Records,
+    object: &ObjectName,
+    grants: &[Grant],
+) -> Result<Option<(String, TeamRecord)>, CommandError> {
+    let stored = delegation::stored_grants(records, object)?;
+    for (name, record) in teams::all(records)? {
+        let is_inside = |grant: &&Grant| record.team.contains(&grant.repositories);
+        if !grants.iter().any(|grant| is_inside(&grant)) {
+            continue;
+        }
+
+        let Some(stored) = &stored else {
+            let wanted = team::object_name(&name, &object.name);
+            return Err(invalid(format!("{object} is about repositories of the team {name}; name it {wanted}")));
+        };
+        let reaches_beyond = !stored.iter().all(|grant| is_inside(&grant));
+        if !reaches_beyond || grants.iter().filter(is_inside).any(|grant| !stored.contains(grant)) {
+            return Ok(Some((name, record)));
+        }
+    }
+    Ok(None)
 }

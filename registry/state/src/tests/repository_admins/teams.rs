@@ -149,6 +149,28 @@ fn two_teams_can_each_have_a_robot_ci_and_none_leaves_its_team() {
 }
 
 #[test]
+fn an_older_robot_that_reaches_beyond_a_new_team_gets_tokens_and_gains_nothing_there() {
+    let mut world = two_teams();
+    let owner = json!([{ "subjects": ["user:bob"], "repositories": ["ml/**", "misc/**"], "role": "admin" }]);
+    world.ok(rules("bob", &owner));
+    let robot = |name, patterns: &[&str], is_new| {
+        let grants = patterns.iter().flat_map(|pattern| new_robot(name, pattern, Role::Push).grants.unwrap()).collect();
+        access(AccessChange::PutAccount(PutAccount {
+            grants: Some(grants),
+            ..PutAccount::of(name, AccountKind::Robot, is_new)
+        }))
+    };
+    world.by("bob", robot("span", &["ml/app", "misc/**"], true)).unwrap();
+    world.by("bob", robot("inner", &["ml/app"], true)).unwrap();
+    world.ok(put_team("ml", team_of("bob", &["ml/**"])));
+
+    world.by("bob", access(token("span", "next"))).unwrap();
+    world.by("bob", robot("span", &["ml/app", "misc/app"], false)).unwrap();
+    assert!(world.by("bob", robot("span", &["ml/**", "misc/app"], false)).is_err());
+    assert!(world.by("bob", robot("inner", &["ml/app", "misc/app"], false)).is_err());
+}
+
+#[test]
 fn the_quota_of_a_team_counts_all_its_repositories_and_replaces_the_default() {
     let mut world = two_teams();
     let default = Quota { repositories: "*/**".parse().unwrap(), bytes: None, tags: Some(1) };
