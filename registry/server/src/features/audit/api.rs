@@ -10,6 +10,7 @@ use roadstead_protocol::access::managed_area::ManagedArea;
 use roadstead_protocol::access::messages::{AccessChange, AccountKind, GetAccount, ListAudit, ListLatestAudit};
 use roadstead_protocol::resource::ResourceChange;
 use roadstead_types::repository_name::RepositoryName;
+use roadstead_types::time::Time;
 
 /// The subject of an account that is named without its kind. A deleted one was probably a user.
 pub async fn subject(context: ApiContext<'_>, who: String) -> Result<String, ApiError> {
@@ -21,12 +22,12 @@ pub async fn subject(context: ApiContext<'_>, who: String) -> Result<String, Api
 }
 
 /// Whether a change of access is about nothing but the repositories of a repository administrator, as far as the record and the present
-/// robots tell. `robots` remembers the answer for each account.
+/// robots tell. `robots` remembers since when each managed one exists: earlier records are about another robot of its name.
 async fn is_managed(
     context: ApiContext<'_>,
     area: &ManagedArea,
-    change: &AccessChange,
-    robots: &mut BTreeMap<String, bool>,
+    (change, time): (&AccessChange, Time),
+    robots: &mut BTreeMap<String, Option<Time>>,
 ) -> Result<bool, ApiError> {
     let robot = match change {
         AccessChange::PutPolicy { policy, .. } => return Ok(area.contains_policy(policy)),
@@ -73,9 +74,12 @@ async fn is_managed(
 
     if !robots.contains_key(robot) {
         let account = context.index.query(GetAccount { name: robot.clone() }).await?;
-        robots.insert(robot.clone(), account.is_some_and(|account| context.shows_account(&account)));
+        robots.insert(
+            robot.clone(),
+            account.filter(|account| context.shows_account(account)).map(|account| account.created),
+        );
     }
-    Ok(robots[robot])
+    Ok(robots[robot].is_some_and(|created| created <= time))
 }
 
 /// Only notes and definitions say what they are about.
@@ -128,7 +132,9 @@ impl Handler for api::ListAudit {
         for audited in page.items {
             let shown = match (context.area, audited.change.as_deref()) {
                 (None, _) => Some(audited),
-                (Some(area), Some(change)) => is_managed(context, area, change, &mut robots).await?.then_some(audited),
+                (Some(area), Some(change)) => {
+                    is_managed(context, area, (change, audited.time), &mut robots).await?.then_some(audited)
+                }
                 (Some(_), None) => audited.restricted_to(is_shown),
             };
             records.extend(shown.map(AuditRecord::from));

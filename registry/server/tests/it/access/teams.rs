@@ -97,3 +97,18 @@ async fn the_page_of_a_team_has_its_objects_and_is_shown_only_to_its_administrat
         browser.get("/-/robots/shop+ci").await.expect(status);
     }
 }
+
+#[tokio::test]
+async fn a_team_with_the_name_of_a_deleted_one_sees_nothing_of_that_in_its_audit() {
+    let team = start().await;
+    robot_ci(&team, &team.carol, "shop").await;
+    api(&team.root, "DELETE", "teams/shop", &Value::Null).await.expect(204);
+    let mut next = administered_by("bob");
+    next["repositories"] = json!(["store/**"]);
+    api(&team.root, "PUT", "teams/shop", &next).await.expect(200);
+    let robot = json!({ "name": "ci", "grants": [{ "repositories": "store/**", "role": "push" }] });
+    api(&team.bob, "POST", "robots", &robot).await.expect(201);
+
+    let audit = api(&team.bob, "GET", "audit", &Value::Null).await.expect(200).json().to_string();
+    assert!(audit.contains("shop+ci") && !audit.contains("carol"), "{audit}");
+}
