@@ -24,6 +24,16 @@ impl ApiContext<'_> {
         Ok(self.index.query(ListTeams { name: name.map(str::to_owned) }).await?)
     }
 
+    /// Whether a subject names a robot of a team that the caller does not administer, and so must not learn of.
+    pub(crate) async fn is_of_other_team(&self, subject: &str) -> ApiResult<bool> {
+        let named = subject.split_once(':').filter(|(kind, _)| matches!(*kind, "robot" | "user"));
+        let Some((area, (name, _))) = self.area.zip(named.and_then(|(_, name)| team::split_name(name))) else {
+            return Ok(false);
+        };
+        let is_own = |view: &TeamView| view.team.repositories.iter().any(|pattern| area.overlaps(pattern));
+        Ok(!self.teams(Some(name)).await?.iter().any(is_own))
+    }
+
     /// The name of a new object. If a repository administrator defines it within a team, the name of that team is put before it.
     pub(crate) async fn name_in_team(
         &self,

@@ -185,6 +185,9 @@ async fn missing_accounts<'a>(context: ApiContext<'_>, subjects: &BTreeSet<&'a s
     });
     let mut missing_accounts = Vec::new();
     for (subject, kind, name) in accounts.take(MAX_ACCOUNT_LOOKUPS) {
+        if context.is_of_other_team(subject).await? {
+            continue;
+        }
         let account = context.index.query(GetAccount { name: name.to_owned() }).await?;
         if account.is_none_or(|account| account.kind.into_str() != kind) {
             missing_accounts.push(subject);

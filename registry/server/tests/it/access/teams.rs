@@ -72,6 +72,13 @@ async fn another_team_and_its_objects_answer_like_those_that_do_not_exist() {
         let list = api(&team.carol, "GET", kind, &Value::Null).await.expect(200).json().to_string();
         assert!(!list.contains("bank"), "{list}");
     }
+    for name in ["bank", "ghost"] {
+        let explain = format!("explain?subject=robot:{name}%2Bci&verb=pull&repository=shop/app");
+        api(&team.carol, "GET", &explain, &Value::Null).await.expect(403);
+        let rule = json!({ "subjects": [format!("robot:{name}+ci")], "repositories": ["shop/app"], "role": "pull" });
+        let stored = api(&team.carol, "PUT", "policies/guest", &json!({ "rules": [rule] })).await.expect(200).json();
+        assert!(!stored.to_string().contains("does not exist"), "{stored}");
+    }
     for path in ["teams/?", "robots/?+ci", "robots/?+ci/tokens", "retentions/?+ci", "policies/team:?", "quotas/team:?"]
     {
         for method in ["GET", "DELETE"] {

@@ -100,6 +100,13 @@ impl Handler for api::Explain {
             )));
         }
 
+        if context.is_of_other_team(&subject).await? {
+            return Err(permission_denied(message!(
+                "permission denied: you do not administer the team of this robot",
+                "權限不足：您不是這個機器人帳號所屬團隊的管理者"
+            )));
+        }
+
         match subject.as_str() {
             "anonymous" => explain_caller(context, &self, None).await,
             "everyone" => explain_everyone(context, &self).await,
