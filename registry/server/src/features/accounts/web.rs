@@ -150,6 +150,12 @@ struct AccountDetailsPage {
     action: String,
 }
 
+impl AccountDetailsPage {
+    fn access_address(&self) -> String {
+        format!("/-/access{}", query([("subject", &format!("{}:{}", self.account.kind, self.account.name))]))
+    }
+}
+
 /// What the form of an account shows, and what tells it from an earlier account of the same name.
 fn version(account: &Account) -> impl Serialize {
     let Account { created, description, disabled, administrator, expires, groups, grants, scanner, .. } = account;

@@ -101,7 +101,8 @@ async fn the_page_of_a_team_has_its_objects_and_is_shown_only_to_its_administrat
         browser.log_in(name, password).await;
         let page = browser.get("/-/teams/shop").await.expect(status);
         assert_eq!(String::from_utf8_lossy(&page.body).contains("/-/robots/shop+ci"), status == 200, "{name}");
-        browser.get("/-/robots/shop+ci").await.expect(status);
+        let page = browser.get("/-/robots/shop+ci").await.expect(status);
+        assert_eq!(String::from_utf8_lossy(&page.body).contains("shop%2Bci"), status == 200, "{name}");
     }
 }
 
