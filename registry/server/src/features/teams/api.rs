@@ -1,5 +1,7 @@
 //! API operations on teams.
 
+use std::collections::BTreeSet;
+
 use crate::api::{ApiContext, ApiResult, ResourceHandler, refuse_problems};
 use crate::features::policies;
 use roadstead_api::endpoint::Permission;
@@ -7,6 +9,7 @@ use roadstead_api::retention::doubts;
 use roadstead_api::teams::{NamedTeam, TeamBody, Teams};
 use roadstead_core::api_error::{bad_request, permission_denied};
 use roadstead_protocol::access::messages::{AccessChange, ListIssuers};
+use roadstead_protocol::access::policy::Role;
 use roadstead_protocol::access::team::{LeftByTeam, ListLeftByTeams, Team, TeamView};
 use roadstead_protocol::access::unknown_names::{assigned_groups, subject_problem};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
@@ -37,7 +40,8 @@ impl ResourceHandler for Teams {
         if team.retention.as_ref().is_some_and(|retention| retention.mode == Mode::Remove) {
             context.check_deletion()?;
         }
-        let warnings = check_members(context, name, &team).await?;
+        let mut warnings = check_members(context, name, &team).await?;
+        warnings.extend(context.teams(Some(name)).await?.pop().and_then(|before| succession(&before.team, &team)));
 
         context.change(AccessChange::PutTeam { name: name.to_owned(), team: Box::new(team) }).await?;
         // The caller may just have left the team.
@@ -64,6 +68,23 @@ async fn check_bounds(context: ApiContext<'_>, name: &str, team: &Team) -> ApiRe
         "permission denied: only a registry administrator can change the repositories, the quota and the namespaces of a team",
         "權限不足：只有 registry 管理員可以變更團隊的儲存庫、配額和命名空間"
     )))
+}
+
+/// What a change means for the objects of those who no longer administer a team. They may know its tokens, so those stop with them.
+fn succession(before: &Team, after: &Team) -> Option<String> {
+    let admins = |team: &Team| -> BTreeSet<String> {
+        let admins = team.members.iter().filter(|members| members.role == Role::Admin);
+        admins.flat_map(|members| &members.subjects).map(|subject| subject.as_str().to_owned()).collect()
+    };
+    let former: Vec<_> = admins(before).difference(&admins(after)).cloned().collect();
+
+    (!former.is_empty()).then(|| {
+        format!(
+            "the robots, webhooks and retention policies of {} stop with that role; a successor applies them again, and runs \
+             `roadstead robot rotate`",
+            former.join(", ")
+        )
+    })
 }
 
 /// Refuses members that cannot exist. Returns warnings about likely mistakes in the team.

@@ -58,6 +58,9 @@ async fn an_administrator_of_a_team_changes_its_members_and_is_told_who_changes_
     let refused = api(&team.carol, "PUT", "teams/shop", &shop).await.expect(403).json().to_string();
     assert!(refused.contains("only a registry administrator"), "{refused}");
     api(&team.carol, "DELETE", "teams/shop", &Value::Null).await.expect(403);
+
+    let handed_over = api(&team.carol, "PUT", "teams/shop", &administered_by("bob")).await.expect(200).json();
+    assert!(handed_over["warnings"].to_string().contains("user:carol stop with that role"), "{handed_over}");
 }
 
 #[tokio::test]
