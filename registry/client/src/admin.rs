@@ -50,6 +50,8 @@ impl AdminArgs {
 pub struct AdminClient {
     dialer: Arc<dyn Dialer>,
     peers: Mutex<BTreeMap<String, Peer>>,
+    /// A tunnel also opens to a node that is down. Only a call shows that.
+    has_tunnels: bool,
     /// The addresses of the nodes that the configuration names.
     pub names: Vec<String>,
 }
@@ -92,7 +94,8 @@ impl AdminClient {
     }
 
     pub(crate) async fn in_kubernetes(registry: &KubernetesRegistry) -> anyhow::Result<Self> {
-        let mut admin = Self::of(Arc::new(PodDialer(registry.clone())), registry.index_pods().await?);
+        let pods = registry.index_pods().await?;
+        let mut admin = Self { has_tunnels: true, ..Self::of(Arc::new(PodDialer(registry.clone())), pods) };
 
         // The members are known by their addresses, and the leader is asked first.
         let NodeStatus { mut members, leader, .. } = admin.call(&admin.names[0], STATUS_PATH, &()).await?;
@@ -104,12 +107,23 @@ impl AdminClient {
     }
 
     fn of(dialer: Arc<dyn Dialer>, names: Vec<String>) -> Self {
-        Self { dialer, peers: Mutex::default(), names }
+        Self { dialer, peers: Mutex::default(), has_tunnels: false, names }
     }
 
     pub fn peer(&self, name: &str) -> Peer {
         let mut peers = self.peers.lock().unwrap_or_else(PoisonError::into_inner);
         peers.entry(name.to_owned()).or_insert_with(|| Peer::new(name, Arc::clone(&self.dialer))).clone()
+    }
+
+    /// A node for a call that must not be repeated once it is sent.
+    async fn reach(&self, name: &str) -> Result<Peer, CallError> {
+        let peer = self.peer(name);
+        if self.has_tunnels
+            && let Err(error) = peer.call::<(), NodeStatus>(STATUS_PATH, &(), ADMIN_CALL_TIMEOUT).await
+        {
+            return Err(CallError::Unreachable { address: name.to_owned(), reason: io::Error::other(error) });
+        }
+        Ok(peer)
     }
 
     /// Calls one node.
@@ -134,7 +148,8 @@ impl AdminClient {
                 at += 1;
                 self.names[(at - 1) % self.names.len()].clone()
             });
-            let error = match self.peer(&name).call(path, message, ADMIN_CALL_TIMEOUT).await {
+            let call = async { self.reach(&name).await?.call(path, message, ADMIN_CALL_TIMEOUT).await };
+            let error = match call.await {
                 Ok(answer) => return Ok(answer),
                 Err(error) => error,
             };
