@@ -65,8 +65,9 @@ var permissionRules = []rule{
 			}
 		}
 	}},
-	{"the operator writes only a default and the status of Registries, the status of RegistryBackups, and finalizers of the other custom resources", func(c *chart, r *report) {
-		allowed := []string{"roadstead.dev/registries/finalizers update", "roadstead.dev/registries patch"}
+	{"the operator writes only a default and the status of Registries, the status of RegistryBackups, the robots of teams, and finalizers of the other custom resources", func(c *chart, r *report) {
+		allowed := []string{"roadstead.dev/registries/finalizers update", "roadstead.dev/registries patch",
+			"roadstead.dev/registryrobots create", "roadstead.dev/registryrobots delete"}
 		files, _ := filepath.Glob(filepath.Join(c.dir, "files", "crds", "*.yaml"))
 		for _, file := range files {
 			plural := strings.TrimSuffix(filepath.Base(file), ".yaml")
@@ -163,7 +164,7 @@ var permissionRules = []rule{
 					found = permissions(bound(objects, binding))
 				}
 			}
-			expected := []string{"/nodes list", "/persistentvolumes get", "storage.k8s.io/storageclasses get", "networking.k8s.io/ingressclasses list", "/namespaces get"}
+			expected := []string{"/nodes list", "/persistentvolumes get", "storage.k8s.io/storageclasses get", "networking.k8s.io/ingressclasses list", "/namespaces get", "/namespaces list"}
 			if set == "bare" {
 				expected = nil
 			}
