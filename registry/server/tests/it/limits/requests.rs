@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::{exhaust, limit, refused, robot, robot_of_carol};
 use crate::access::{ROOT, Team, api, bearer};
 use crate::support::cluster::Cluster;
-use crate::support::wait::eventually;
+use crate::support::wait::{WAIT_TIMEOUT, eventually, within};
 use crate::support::{Answer, Client, assert_has};
 
 async fn first_refusal(client: &Client, path: &str) -> Answer {
@@ -113,25 +113,30 @@ async fn an_administrator_beyond_its_own_limit_can_delete_it() {
 #[tokio::test(flavor = "multi_thread")]
 #[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn the_processes_of_a_cluster_allow_the_limit_together_however_the_requests_are_spread() {
-    const LIMIT: f64 = 30.0;
+    // Low enough that a busy machine can ask for more.
+    const LIMIT: f64 = 12.0;
+    const REQUESTS_AT_ONCE: usize = 12;
     let cluster = Cluster::up(3, 3, &["access.anonymous=nothing"]);
     cluster.administer_with_input(&["user", "create", "root", "--administrator"], ROOT);
     let token = cluster.administer(&["robot", "create", "ci", "--allow", "team/**=push"]);
-    cluster.administer(&["limit", "set", "robot:ci", "--requests", "30"]);
+    cluster.administer(&["limit", "set", "robot:ci", "--requests", &LIMIT.to_string()]);
     let clients: Vec<_> = cluster.clients().iter().map(|client| client.as_user("ci", token.trim())).collect();
 
     let admitted_per_second = async |clients: &[Client]| {
         let began = Instant::now();
         let mut admitted = 0.0;
         while began.elapsed() < Duration::from_secs(3) {
-            let answers = futures::future::join_all(clients.iter().map(|client| client.get("/v2/"))).await;
+            let requests = clients.iter().cycle().take(REQUESTS_AT_ONCE).map(|client| client.get("/v2/"));
+            let answers = futures::future::join_all(requests).await;
             admitted += answers.iter().filter(|answer| answer.status == 200).count() as f64;
         }
-        admitted / began.elapsed().as_secs_f64()
+        let per_second = admitted / began.elapsed().as_secs_f64();
+        eprintln!("{} processes admit {per_second:.1} requests a second", clients.len());
+        per_second
     };
 
     for used in [&clients[..], &clients[..1]] {
         let what = format!("{} processes allow the limit", used.len());
-        eventually(what, async || (0.8..1.2).contains(&(admitted_per_second(used).await / LIMIT))).await;
+        within(3 * WAIT_TIMEOUT, what, async || (0.8..1.2).contains(&(admitted_per_second(used).await / LIMIT))).await;
     }
 }
