@@ -16,7 +16,7 @@ pub struct Access {
     /// A file with the key that [encrypts secrets](../how-to/encrypt-secrets.md) in the index, its archive and backups: 32 random bytes in
     /// base64. A single process creates the file if it is missing. All processes of a cluster need the same key. It always decrypts. It
     /// encrypts if `access.encryption_keys` is empty.
-    /// Default: `encryption.key` in `server.data`.
+    /// Default: `encryption.key` in `server.data`; in a cluster, beside `cluster.ca`.
     pub encryption_key_file: Option<PathBuf>,
     /// Keys that take precedence over that of `access.encryption_key_file`. Each is 32 random bytes in base64, as from
     /// `openssl rand -base64 32`. The first key encrypts, and all decrypt. All processes need the same keys. Preferably set them in the

@@ -20,7 +20,7 @@ const MAX_CONFIGURED_SECONDS: u64 = 10 * 366 * 24 * 3600;
 fn is_key_file_in_store(config: &Config) -> bool {
     let store = config.store_directory();
     config.storage.kind == StorageKind::Directory
-        && config.encryption_key_file().starts_with(store)
+        && config.access.encryption_key_file.as_ref().is_some_and(|file| file.starts_with(store))
         && !config.server.data.starts_with(store)
 }
 

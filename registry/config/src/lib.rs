@@ -35,6 +35,9 @@ pub use mirrors::Mirrors;
 pub use storage::{Azure, Blobs, ChecksumMode, Gcs, S3, ServerSideEncryption, Storage, StorageKind, Transfers};
 pub use workers::{Retention, Scanning, Webhooks};
 
+/// The name of `access.encryption_key_file` by default.
+pub const ENCRYPTION_KEY_FILE: &str = "encryption.key";
+
 /// How long a presigned URL is valid. `check` ensures that unreferenced objects are kept for longer.
 pub const PRESIGNED_URL_LIFETIME: Duration = Duration::from_mins(20);
 
@@ -414,7 +417,11 @@ impl Config {
 
     /// The file with the key that encrypts secrets.
     pub fn encryption_key_file(&self) -> PathBuf {
-        self.access.encryption_key_file.clone().unwrap_or_else(|| self.server.data.join("encryption.key"))
+        match (&self.access.encryption_key_file, &self.cluster.ca) {
+            (Some(file), _) => file.clone(),
+            (None, Some(ca)) if self.server.role != Role::All => ca.with_file_name(ENCRYPTION_KEY_FILE),
+            (None, _) => self.server.data.join(ENCRYPTION_KEY_FILE),
+        }
     }
 
     /// The directory of the directory store.

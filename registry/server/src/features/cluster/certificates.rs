@@ -11,15 +11,18 @@ use anyhow::{Context, bail};
 use clap::Args;
 use rcgen::{Issuer, KeyPair};
 
+use crate::features::encryption::key_file;
+use roadstead_config::ENCRYPTION_KEY_FILE;
 use roadstead_config::input::certificates::{self, PemFile};
 use roadstead_protocol::rpc::{Role, certificate_params};
 
+const CA_FILE: &str = "ca.pem";
 const PEER_CA_NAME: &str = "roadstead peers";
 
 #[derive(Debug, Args)]
 pub(crate) struct CertificatesArgs {
     /// The directory for the files: NAME.pem and NAME-key.pem for each certificate, and the CA in ca.pem and
-    /// ca-key.pem. An existing CA is used again.
+    /// ca-key.pem. An existing CA is used again. A new CA comes with encryption.key, which encrypts the secrets of the cluster.
     #[arg(long, value_name = "DIRECTORY")]
     dir: PathBuf,
     /// Hosts of index nodes, separated by commas. Each gets a certificate.
@@ -44,6 +47,13 @@ pub(crate) fn run(arguments: &CertificatesArgs) -> anyhow::Result<()> {
     let wanted = wanted(arguments)?;
 
     fs::create_dir_all(dir).with_context(|| format!("could not create {}", dir.display()))?;
+
+    // A cluster with an existing CA may have its key elsewhere.
+    let encryption_key = dir.join(ENCRYPTION_KEY_FILE);
+    if !dir.join(CA_FILE).exists() && !encryption_key.exists() {
+        key_file::create(&encryption_key).with_context(|| format!("could not create {}", encryption_key.display()))?;
+    }
+
     let issuer = authority(dir)?;
 
     for (name, role) in wanted {
@@ -88,7 +98,7 @@ fn wanted(arguments: &CertificatesArgs) -> anyhow::Result<Vec<(&str, Role)>> {
 /// Loads the CA of the directory, or creates it.
 fn authority(dir: &Path) -> anyhow::Result<Issuer<'static, KeyPair>> {
     let params = certificate_params::ca_params(PEER_CA_NAME);
-    let certificate = dir.join("ca.pem");
+    let certificate = dir.join(CA_FILE);
     let key_file = dir.join("ca-key.pem");
 
     if certificate.exists() {
@@ -145,5 +155,24 @@ mod tests {
             assert!(create("index-1", admin).unwrap_err().to_string().contains("would replace"), "{admin}");
         }
         assert_eq!(ca_key(), first);
+    }
+
+    #[test]
+    fn only_a_new_ca_comes_with_an_encryption_key_and_none_is_replaced() {
+        let directory = tempfile::tempdir().unwrap();
+        let dir = directory.path().to_owned();
+        let key = dir.join(ENCRYPTION_KEY_FILE);
+        let arguments =
+            CertificatesArgs { dir, index: vec!["index-1".into()], registry: Vec::new(), admin: Vec::new() };
+
+        run(&arguments).unwrap();
+        let first = fs::read(&key).unwrap();
+        fs::remove_file(arguments.dir.join(CA_FILE)).unwrap();
+        run(&arguments).unwrap();
+        assert_eq!(fs::read(&key).unwrap(), first);
+
+        fs::remove_file(&key).unwrap();
+        run(&arguments).unwrap();
+        assert!(!key.exists());
     }
 }

@@ -9,16 +9,14 @@ use anyhow::Context as _;
 use base64::prelude::{BASE64_STANDARD, Engine};
 
 use roadstead_config::input::text::decode_lossy;
-use roadstead_config::{Config, EncryptionKeys, Role};
+use roadstead_config::{Config, EncryptionKeys};
 use roadstead_types::random;
 
 /// Adds the key of the file to the configuration, if the file exists.
 pub(crate) fn load(config: &mut Config) -> anyhow::Result<()> {
     let path = config.encryption_key_file();
-    // A registry process needs no data directory, so it may be unable to look into the default one.
-    let is_optional = config.server.role == Role::Registry && config.access.encryption_key_file.is_none();
     let bytes = match fs::read(&path) {
-        Err(error) if error.kind() == io::ErrorKind::NotFound || (is_optional && !path.exists()) => return Ok(()),
+        Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),
         read => read.with_context(|| format!("could not read {} (access.encryption_key_file)", path.display()))?,
     };
 
@@ -46,7 +44,8 @@ pub(crate) fn load_or_create(config: &mut Config) -> anyhow::Result<()> {
     load(config)
 }
 
-fn create(path: &Path) -> anyhow::Result<()> {
+/// Creates a file with a new key. Fails if it exists.
+pub(crate) fn create(path: &Path) -> anyhow::Result<()> {
     let path = std::path::absolute(path)?;
     let directory = path.parent().context("it is a directory")?;
     // Only its owner can read a temporary file.
