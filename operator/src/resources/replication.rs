@@ -57,6 +57,9 @@ fn condition(named: &NamedReplication) -> Result<Reconciled, ReconcileError> {
         (ReplicationState::Waiting, _) => Ok(working(name, "waiting for a scan")),
         (ReplicationState::Diverged, _) => Err(ReconcileError::new("Diverged", named.problem().unwrap_or_default())),
         (ReplicationState::Blocked, _) => Err(ReconcileError::new("Blocked", named.problem().unwrap_or_default())),
+        _ if named.holding_back().is_some() => {
+            Err(ReconcileError::new("Incomplete", named.problem().unwrap_or_default()))
+        }
         (ReplicationState::Following, _) if last.is_none_or(|report| report.task != Task::Finish) => {
             Ok(Reconciled::new(format!("the replication {name} is following")))
         }

@@ -89,6 +89,7 @@ fn fields(user: &RegistryUser, title: &str) -> ChangeAccountFields {
         groups: Some(user.spec.groups.iter().cloned().collect()),
         grants: None,
         scanner: None,
+        second_site: None,
     }
 }
 

@@ -142,6 +142,8 @@ pub struct Account {
     pub has_password: bool,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub scanner: bool,
+    #[serde(default, rename = "secondSite", skip_serializing_if = "std::ops::Not::not")]
+    pub second_site: bool,
     #[serde(flatten)]
     pub authored: Authored,
     /// What an administrator should know after this request.
@@ -191,13 +193,26 @@ struct NewAccountFields {
     grants: Option<Vec<GrantBody>>,
     #[serde(default)]
     scanner: Option<bool>,
+    #[serde(default, rename = "secondSite")]
+    second_site: Option<bool>,
 }
 
 impl From<NewAccountFields> for NewAccount {
     fn from(fields: NewAccountFields) -> Self {
-        let NewAccountFields { name, password, description, disabled, administrator, expires, groups, grants, scanner } =
-            fields;
-        let change = ChangeAccountFields { description, disabled, administrator, expires, groups, grants, scanner };
+        let NewAccountFields {
+            name,
+            password,
+            description,
+            disabled,
+            administrator,
+            expires,
+            groups,
+            grants,
+            scanner,
+            second_site,
+        } = fields;
+        let change =
+            ChangeAccountFields { description, disabled, administrator, expires, groups, grants, scanner, second_site };
         Self { name, password, change }
     }
 }
@@ -226,6 +241,9 @@ pub struct ChangeAccountFields {
     /// The robot can run `roadstead scanner`, and so read all images. Only registry administrators set this.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub scanner: Option<bool>,
+    /// The robot can read all images and all definitions, with the hashes of passwords and tokens. Only registry administrators set this.
+    #[serde(default, rename = "secondSite", skip_serializing_if = "Option::is_none")]
+    pub second_site: Option<bool>,
 }
 
 /// Distinguishes null from an absent field.
@@ -292,6 +310,7 @@ impl From<AccountView> for Account {
             grants: account.grants.iter().map(GrantBody::of).collect(),
             has_password: account.has_password,
             scanner: account.is_scanner,
+            second_site: account.is_second_site,
             authored: Authored::default(),
             warnings: Vec::new(),
         }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::endpoint::endpoints;
 use crate::parameters::{ParameterError, Value};
 use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::followed::DefinitionsPage;
 use roadstead_protocol::replication::{
     Checkpoint, Expiry, ExportedTags, ImportTrial, InventoryChanges, InventoryPage, ItemKey,
 };
@@ -28,6 +29,15 @@ endpoints! {
     GetExpiry { item: ItemKey, position: Option<u64> } = GET "inventory/expiry" () -> Expiry,
         name "api_get_expiry", needs Index;
 
+    /// Returns the definitions that a second site follows, with the hashes of passwords and tokens. It needs a robot with `secondSite`, and
+    /// HTTPS. `site` is the ID of the second site, and `checksums` those of its shards, separated by dots. Without them, it returns only the revision.
+    GetDefinitions { site: String, checksums: Option<String> } = GET "inventory/definitions" () -> DefinitionsPage,
+        name "api_get_definitions", needs Index;
+
+    /// Tells a second site which of the settings that clients depend on are set. It needs a robot with `secondSite`.
+    GetSiteSettings {} = GET "inventory/settings" () -> SiteSettings,
+        name "api_get_site_settings", needs Index;
+
     /// Sets and deletes the tags of an export in one change. It leaves out write-once tags, and those that no import has set.
     ImportExport {} = POST "inventory/imports" (ExportedTags) -> (),
         name "api_import_export", needs Index;
@@ -35,6 +45,12 @@ endpoints! {
     /// Tells which repositories of an import would exceed a quota of tags. Send each of its steps; the last answer counts. Changes nothing.
     TryImport {} = POST "inventory/import-trials" (TriedStep) -> ImportTrial,
         name "api_try_import", needs Index;
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct SiteSettings {
+    /// Each is a phrase such as `access.anonymous = pull`. None has a secret.
+    pub settings: BTreeSet<String>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]

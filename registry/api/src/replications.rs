@@ -94,6 +94,10 @@ pub struct ReplicationBody {
     /// With `follow`, what the source deletes is deleted at the target. With a Roadstead in `from`, that makes this a second site.
     #[serde(default)]
     pub deletions: Deletions,
+    /// With `follow`, a second site also follows accounts, tokens, teams, policies, issuers, quotas, limits, gates, exceptions, retention
+    /// policies and mirrors. It needs HTTPS, and a robot with `--second-site` at the source.
+    #[serde(default, skip_serializing_if = "Definitions::is_ignore")]
+    pub definitions: Definitions,
     /// With `allow`, clients can push to these repositories, and their tags are never overwritten.
     #[serde(default)]
     pub pushes: Pushes,
@@ -155,6 +159,42 @@ pub enum Deletions {
     Follow,
 }
 
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(rename_all = "lowercase")]
+pub enum Definitions {
+    #[default]
+    #[serde(alias = "Ignore")]
+    Ignore,
+    #[serde(alias = "Follow")]
+    Follow,
+}
+
+impl Definitions {
+    #[allow(clippy::trivially_copy_pass_by_ref, reason = "serde passes a reference")]
+    fn is_ignore(&self) -> bool {
+        *self == Self::Ignore
+    }
+}
+
+/// Definitions speak of all repositories by their names at the source, and must arrive before any image that they hide.
+fn check_definitions(replication: &Replication) -> Result<(), Message> {
+    let problem = if !replication.is_whole() || replication.fetches_misses {
+        message!(
+            "only an exact copy of a whole registry can follow them; set `from` and `deletions: follow`, and leave out `repositories`, \
+             `tags`, `into`, `pushes` and `onMiss`",
+            "只有整個 registry 的完整副本才能跟隨定義；請設定 `from` 和 `deletions: follow`，並移除 `repositories`、`tags`、`into`、`pushes` 和 `onMiss`"
+        )
+    } else if !replication.remote.url.starts_with("https://") {
+        message!(
+            "they contain the hashes of passwords, which travel only over TLS; use an `https://` URL",
+            "定義包含密碼的雜湊值，只能透過 TLS 傳送；請使用 `https://` 網址"
+        )
+    } else {
+        return Ok(());
+    };
+    Err(problem.in_field("definitions"))
+}
+
 pub(crate) fn parse_bandwidth(text: &str) -> Result<u64, Message> {
     let size = text.trim().trim_end_matches("/s");
     let unit = size.trim_start_matches(|character: char| !character.is_alphabetic());
@@ -207,7 +247,8 @@ impl ReplicationBody {
             .in_field("into"));
         }
 
-        Ok(Replication {
+        let replication = Replication {
+            follows_definitions: self.definitions == Definitions::Follow,
             remote: remote?,
             is_outbound,
             follows_deletions: self.deletions == Deletions::Follow,
@@ -226,7 +267,12 @@ impl ReplicationBody {
                 },
             )?,
             bandwidth: self.bandwidth.as_deref().map(parse_bandwidth).transpose()?,
-        })
+        };
+
+        if replication.follows_definitions {
+            check_definitions(&replication)?;
+        }
+        Ok(replication)
     }
 
     pub fn of(replication: &Replication) -> Self {
@@ -238,6 +284,7 @@ impl ReplicationBody {
             from,
             to,
             deletions: if replication.follows_deletions { Deletions::Follow } else { Deletions::Keep },
+            definitions: if replication.follows_definitions { Definitions::Follow } else { Definitions::Ignore },
             repositories: Some(replication.repositories.iter().map(ToString::to_string).collect()),
             tags: Some(replication.tags.clone()).filter(|tags| !tags.is_empty()),
             into: replication.into.as_ref().map(ToString::to_string),

@@ -35,6 +35,8 @@ pub struct RequestContext {
     pub is_strict: bool,
     /// The host that the client has addressed. Only known for the API and the web UI.
     pub host: Option<Box<Host>>,
+    /// Whether the client has used HTTPS, to this process or to a proxy before it. Only known for the API.
+    pub is_https: bool,
     /// The feature level in force; 0 until it is known.
     level: AtomicU32,
     /// See [`Self::internal`].
@@ -48,7 +50,7 @@ pub fn denied(denial: Denial) -> IndexError {
 
 impl RequestContext {
     pub fn new(app: Arc<App>, caller: Caller, is_strict: bool) -> Self {
-        Self { app, caller, is_strict, host: None, level: AtomicU32::new(0), is_internal: false }
+        Self { app, caller, is_strict, host: None, is_https: false, level: AtomicU32::new(0), is_internal: false }
     }
 
     /// For work of the registry itself that takes the path of a push. [`Self::query`] and [`Self::submit`] need no permission.

@@ -50,6 +50,7 @@ impl CommandKind {
             | Command::RaiseLevel(_)
             | Command::Access(_)
             | Command::Scan(_)
+            | Command::FollowDefinitions(_)
             | Command::Gate(_)
             | Command::MoveTags(_)
             | Command::MountManifest(_)

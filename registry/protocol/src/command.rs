@@ -24,6 +24,7 @@ pub use crate::content::{
     BlobLink, CancelUpload, CommitBlob, Condition, DeleteManifest, DeleteTag, FinishedUpload, HashState, JoinSegments,
     ManifestPart, MountBlob, PutManifest, RecordUpload, UploadId,
 };
+use crate::followed::FollowDefinitions;
 use crate::gate::{GateCommand, GateDecision};
 use crate::image_list::DeleteSelected;
 pub use crate::maintenance::{
@@ -138,6 +139,7 @@ pub enum Command {
     Gate(Box<GateCommand>),
     /// Another command, with decisions for the guarded tags that it sets.
     Evaluated(Box<Evaluated>),
+    FollowDefinitions(Box<FollowDefinitions>),
     /// A command that the previous release does not know, for tests of upgrades.
     #[cfg(feature = "next-level")]
     #[serde(rename = "Note")]

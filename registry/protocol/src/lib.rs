@@ -14,6 +14,7 @@ pub mod copy_error;
 pub mod delivery;
 pub mod failure;
 pub mod feature_level;
+pub mod followed;
 pub mod gate;
 pub mod image_list;
 pub mod lease;

@@ -25,7 +25,8 @@ use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 pub use served::{Expiry, GetExpiry, ListServed, ServedItem};
 pub use tasks::{
-    Backlog, Coverage, Difference, Following, Lease, MAX_DIFFERENCES, Phase, ReplicationRecord, Report, TagCounts, Task,
+    Backlog, Coverage, DefinitionsProgress, Difference, Following, Lease, MAX_DIFFERENCES, Phase, ReplicationRecord,
+    Report, TagCounts, Task,
 };
 pub use uncopied::{ListUncopiedTags, UncopiedTag, UncopiedTags};
 
@@ -51,9 +52,17 @@ pub struct Replication {
     pub interval_ms: u64,
     /// In bytes a second.
     pub bandwidth: Option<u64>,
+    /// See [`crate::followed`].
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub follows_definitions: bool,
 }
 
 impl Replication {
+    /// Whether this registry is to equal the whole source, so that it can take over from that.
+    pub fn is_whole(&self) -> bool {
+        self.is_exact() && self.into.is_none() && self.repositories.contains(&Pattern::any())
+    }
+
     /// Whether its repositories are to equal those of the source. Then it follows events, if the source has them.
     pub const fn is_exact(&self) -> bool {
         self.follows_deletions && !self.allows_pushes && self.tags.is_empty() && !self.is_outbound

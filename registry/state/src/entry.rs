@@ -9,6 +9,8 @@ use roadstead_types::time::Time;
 #[derive(Clone, Copy, Debug)]
 pub struct Entry<'a> {
     pub position: u64,
+    /// The ID of an author or a quota that it creates: its position, unless it creates several.
+    pub id: u64,
     pub time: Time,
     pub who: Option<&'a str>,
     /// The client on whose behalf it is applied.
@@ -28,6 +30,7 @@ impl<'a> Entry<'a> {
     pub const fn new(position: u64, time: Time, gc: &'a GcSettings, level: u32) -> Self {
         Self {
             position,
+            id: position,
             time,
             who: None,
             caller: None,

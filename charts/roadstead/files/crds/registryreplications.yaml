@@ -54,6 +54,14 @@ spec:
                   The most bytes a second for all copies together, such as `20Mi`. The default is
                   no limit.
                 type: string
+              definitions:
+                description: |-
+                  With `follow`, a second site also follows accounts, tokens, teams, policies, issuers, quotas, limits, gates, exceptions, retention
+                  policies and mirrors. It needs HTTPS, and a robot with `--second-site` at the source.
+                enum:
+                - ignore
+                - follow
+                type: string
               deletions:
                 default: keep
                 description: >-

@@ -101,6 +101,7 @@ fn account(put: &PutAccount) -> Vec<String> {
         put.password.as_ref().filter(|_| put.is_new).map(|_| "with a password".to_owned()),
         put.is_administrator.map(|value| is("administrator", value)),
         put.is_scanner.map(|value| is("scanner", value)),
+        put.is_second_site.map(|value| is("second site", value)),
         put.is_disabled.map(|value| is("disabled", value)),
         put.expires.map(|ends| match ends {
             AccountExpiry::Never => "does not expire".to_owned(),

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::ReplicationBody;
 use crate::health::{Health, State};
 use roadstead_config::input::quantities::{format_milliseconds, parse_milliseconds};
+use roadstead_protocol::followed::Lack;
 use roadstead_protocol::replication::{Backlog, Coverage, Difference, Phase, ReplicationRecord, TagCounts, Task};
 use roadstead_types::message;
 use roadstead_types::message::Message;
@@ -58,6 +59,9 @@ pub struct NamedReplication {
     pub running: BTreeMap<Task, TagCounts>,
     /// The last report of each task, the newest first.
     pub reports: Vec<TaskReport>,
+    /// For a second site: what its source has defined, and it lacks or has in another form. At most 1,000.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub lacks: Vec<Lack>,
     /// Only in the answer to a change: what the other registry seems to lack.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub warnings: Vec<String>,
@@ -123,6 +127,7 @@ impl NamedReplication {
                 _ if is_waiting == Some(true) => ReplicationState::Waiting,
                 _ if cause.is_some() => ReplicationState::Blocked,
                 _ if record.phase() == Some(Phase::Comparing) => ReplicationState::Comparing,
+                _ if !record.held_back().is_empty() => ReplicationState::Incomplete,
                 Some(report) if record.reports.contains_key(&Task::Sync) => {
                     // Later events can make up for a task that was interrupted, but not for what it has found missing.
                     let has_caught_up = report.counts.missing == 0 && record.synced > Some(report.ended);
@@ -142,6 +147,7 @@ impl NamedReplication {
             pending: record.requests.keys().copied().collect(),
             running: record.lease_at(now).map(|lease| lease.running.clone()).unwrap_or_default(),
             reports: reports.collect(),
+            lacks: Vec::new(),
             warnings: Vec::new(),
         }
     }
@@ -150,11 +156,17 @@ impl NamedReplication {
         self.reports.iter().find(|report| report.task == task)
     }
 
+    /// The first conflict that keeps images from being copied.
+    pub fn holding_back(&self) -> Option<&Lack> {
+        self.lacks.first().filter(|lack| !lack.held_back.is_empty() && self.state != ReplicationState::Finished)
+    }
+
     /// What is wrong, for people.
     pub fn problem(&self) -> Option<Message> {
         self.cause
             .as_ref()
             .map(Message::from)
+            .or_else(|| self.holding_back().map(|lack| lack.to_string().into()))
             .or_else(|| self.reports.first().filter(|_| self.state == ReplicationState::Incomplete)?.problem())
             .or_else(|| {
                 self.is_lagging()

@@ -103,6 +103,7 @@ impl UserFields {
             groups: (!groups.is_empty()).then_some(groups),
             grants: None,
             scanner: None,
+            second_site: None,
         }
     }
 }
@@ -164,6 +165,9 @@ pub(crate) struct RobotFields {
     /// Let it run `roadstead scanner`, which reads all images; `false` ends that.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     scanner: Option<bool>,
+    /// Let a second site read all images and definitions with it, also the hashes of passwords and tokens; `false` ends that.
+    #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
+    second_site: Option<bool>,
     /// Disable the account; `false` enables it again.
     #[arg(long, value_name = "BOOL", num_args = 0..=1, default_missing_value = "true")]
     disabled: Option<bool>,
@@ -182,6 +186,7 @@ impl RobotFields {
             groups: None,
             grants: (!self.grants.is_empty()).then(|| self.grants.clone()),
             scanner: self.scanner,
+            second_site: self.second_site,
         }
     }
 }

@@ -18,6 +18,7 @@ use roadstead_api::replications::{
 };
 use roadstead_api::resource::Resource;
 use roadstead_config::input::pem;
+use roadstead_protocol::followed::Lack;
 use roadstead_protocol::replication::{Coverage, Difference, TagCounts, Task};
 use roadstead_types::backoff::backoff;
 
@@ -140,6 +141,7 @@ pub(crate) fn run(command: &ReplicationCommand) -> Result<(), Failure> {
         let report = report.context("the replication was changed meanwhile; run the command again")?;
 
         api.print(report, |report| {
+            print_lacks(&after.lacks);
             // "0 missing" must not stand for a source that was never read.
             if report.error.is_none() || report.counts != TagCounts::default() {
                 print_report(report.counts, report.coverage.as_ref(), &report.differences);
@@ -163,7 +165,15 @@ pub(crate) fn run(command: &ReplicationCommand) -> Result<(), Failure> {
     })
 }
 
-fn print_detached(NamedReplication { name, position, synced, .. }: &NamedReplication) {
+fn print_lacks(lacks: &[Lack]) {
+    for lack in lacks {
+        print_line(&format!("lacking: {lack}"));
+    }
+}
+
+fn print_detached(NamedReplication { name, position, synced, lacks, .. }: &NamedReplication) {
+    print_lacks(lacks);
+
     let position = position
         .filter(|_| synced.is_some())
         .map(|position| format!(" at position {position} of its source"))

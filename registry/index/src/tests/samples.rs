@@ -50,6 +50,7 @@ mod damage;
 mod delegation;
 mod deletions;
 mod first_level;
+mod followed;
 mod level_12;
 mod managed_by;
 mod mirrors;

@@ -9,6 +9,7 @@ use strum::VariantArray;
 
 use serde::{Deserialize, Serialize};
 
+use super::groups::Groups;
 use super::managed_area::ManagedArea;
 use super::messages::AccessChange;
 use crate::permission::caller::Caller;
@@ -33,6 +34,20 @@ impl Reach {
     pub fn has(&self, verb: Verb, repository: &RepositoryName) -> bool {
         self.area(verb).contains(&Pattern::exactly(repository))
     }
+}
+
+/// A subject that has defined objects. A disk format, and a wire format between sites.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Author {
+    pub subject: String,
+    /// The value of `{user}` in patterns.
+    pub name: Option<String>,
+    /// Its account, which has its own groups and permissions.
+    pub account: Option<String>,
+    /// Its groups from LDAP or an issuer, as the registry has last seen them.
+    pub groups: Groups,
+    /// What it could do when its account was deleted.
+    pub last_reach: Option<Reach>,
 }
 
 /// What a caller administers.

@@ -32,7 +32,7 @@ use roadstead_types::time::Time;
 pub use session::{
     EXTERNAL_USER_RETENTION_MS, ExternalUserView, GetLogin, GetSession, ListExternalUsers, ListSessions, LoginView,
     PutSession, RENEWAL_LEASE_MS, Renewal, RenewalStep, SESSION_IDLE_MS, SESSION_LIFETIME_MS, SealedSession,
-    SessionIdentity, SessionView, has_own_record,
+    SessionIdentity, SessionView, UNCONFIRMED_MS, has_own_record,
 };
 
 /// A change of accounts, tokens, policies, quotas, issuers or keys.
@@ -189,6 +189,8 @@ pub struct PutAccount {
     pub password: Option<PasswordHash>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub is_scanner: Option<bool>,
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub is_second_site: Option<bool>,
 }
 
 impl PutAccount {
@@ -206,6 +208,7 @@ impl PutAccount {
             groups: None,
             password: None,
             is_scanner: None,
+            is_second_site: None,
         }
     }
 }
@@ -280,6 +283,8 @@ pub struct AccountView {
     pub has_password: bool,
     #[serde(default)]
     pub is_scanner: bool,
+    #[serde(default)]
+    pub is_second_site: bool,
 }
 
 /// A token without its secret.

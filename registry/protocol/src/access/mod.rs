@@ -1,6 +1,7 @@
 //! Access control: callers, permissions, policies, quotas and issuers. Pure: the index decides with these functions, in the view that
 //! answers a query and in the log entry that applies a command.
 
+pub mod account;
 pub mod authorize;
 pub mod compiled;
 pub mod delegation;

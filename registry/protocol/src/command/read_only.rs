@@ -34,6 +34,7 @@ impl Command {
             | Self::Replication(_)
             | Self::Worker(_)
             | Self::Gate(_)
+            | Self::FollowDefinitions(_)
             | Self::Bootstrap(_)
             | Self::SetGcSettings(_)
             | Self::RaiseLevel(_)
@@ -96,6 +97,7 @@ impl Command {
             #[cfg(feature = "next-level")]
             Self::UpgradeProbe(_) => true,
             Self::RecordUpload(_)
+            | Self::FollowDefinitions(_)
             | Self::JoinSegments(_)
             | Self::CancelUpload(_)
             | Self::CommitBlob(_)

@@ -157,8 +157,15 @@ impl Command {
             Self::Mirror(command) => of_mirror(command),
             Self::Worker(command) => of_worker(command),
             Self::Replication(command) => {
-                of_replication(command).raised_if(tells_order_or_coverage(command), RELEASE_0_4_LEVEL)
+                let tells_admissions = |commit: &Commit| commit.items.iter().any(|item| item.admitted_by.is_some());
+                of_replication(command).raised_if(tells_order_or_coverage(command), RELEASE_0_4_LEVEL).raised_if(
+                    matches!(&**command, ReplicationCommand::Commit(commit) if tells_admissions(commit)),
+                    DRAFT_LEVEL,
+                )
             }
+            // A full disk must not keep a revoked token alive, so it does not count as adding data.
+            Self::FollowDefinitions(follow) => row("follow_definitions", DRAFT_LEVEL, Registry)
+                .with_content(follow.changes.iter().map(|(key, item)| key.1.len() + item.bytes()).sum()),
             Self::Scan(command) => of_scan(command),
             Self::Gate(command) => match **command {
                 GateCommand::AdmitPull { .. } => row("admit_pull", RELEASE_0_3_LEVEL, Registry),
@@ -205,6 +212,7 @@ fn of_access(change: &AccessChange) -> Traits {
         AccessChange::PutAccount(put) => row("put_account", ACCESS_LEVEL, Caller)
             .raised_if(put.password.as_ref().is_some_and(|hash| hash.bcrypt.is_some()), RELEASE_0_3_LEVEL)
             .raised_if(put.is_scanner.is_some(), RELEASE_0_3_LEVEL)
+            .raised_if(put.is_second_site.is_some(), DRAFT_LEVEL)
             .with_content(grants(put.grants.as_ref()) + 64 * put.groups.as_ref().map_or(0, BTreeSet::len))
             .adding_data_if(put.is_new),
         AccessChange::DeleteAccount { .. } => row("delete_account", ACCESS_LEVEL, Caller),
@@ -288,7 +296,8 @@ fn of_resource_change(change: &ResourceChange) -> Traits {
         ResourceChange::PutResource { .. } => row("put_resource", RELEASE_0_3_LEVEL, Caller),
         ResourceChange::DeleteResource { .. } => row("delete_resource", RELEASE_0_3_LEVEL, Caller),
         ResourceChange::Replication { change, .. } => match change {
-            ReplicationChange::Put(_) => row("put_replication", RELEASE_0_3_LEVEL, Caller),
+            ReplicationChange::Put(replication) => row("put_replication", RELEASE_0_3_LEVEL, Caller)
+                .raised_if(replication.follows_definitions, DRAFT_LEVEL),
             ReplicationChange::Delete => row("delete_replication", RELEASE_0_3_LEVEL, Caller),
             ReplicationChange::Request { .. } | ReplicationChange::AcceptSource | ReplicationChange::Detach => {
                 row("run_replication", RELEASE_0_3_LEVEL, Caller)

@@ -1,5 +1,6 @@
 //! What a registry has, and how that changes: the two lists that followers and exports read.
 
+use std::collections::BTreeSet;
 use std::fmt;
 use std::str::FromStr;
 
@@ -93,6 +94,9 @@ pub struct InventoryItem {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     #[schemars(skip)]
     pub is_own: bool,
+    /// Those of the gates on its pulls that have admitted it. Only for the account of a second site, and only if there are such gates.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub admitted_by: Option<BTreeSet<String>>,
 }
 
 /// The place of an item in the inventory. What a tag needs comes before it.
@@ -124,6 +128,7 @@ impl InventoryItem {
             subject_deleted: false,
             restricted: false,
             is_own: false,
+            admitted_by: None,
         }
     }
 

@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Checkpoint, Replication};
+use crate::access::pattern::Pattern;
 use crate::gate::GateRefusal;
 use crate::lease::{Held, Term};
 use crate::query::TagChange;
@@ -64,6 +65,9 @@ pub struct ReplicationRecord {
     pub failed_syncs: u32,
     /// The misses that were not attempted yet.
     pub misses: u64,
+    /// `None` if it follows no definitions, or has not got all of them yet.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub definitions: Option<DefinitionsProgress>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -105,6 +109,20 @@ pub enum Phase {
     Following,
     /// To follow could destroy something. Only an administrator ends this.
     Diverged,
+}
+
+/// How far a replication has followed the definitions of its source.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct DefinitionsProgress {
+    /// The epoch and the revision of the source.
+    pub epoch: u64,
+    pub revision: u64,
+    /// The log position here at which the conflicts were last examined.
+    pub examined: u64,
+    /// The repositories whose images are not copied, since a deny rule or a gate for them is in conflict.
+    pub held_back: Vec<Pattern>,
+    /// What the source has newly allowed waits for the images. See [`crate::followed::Narrowing`].
+    pub is_narrowed: bool,
 }
 
 /// What is known to wait.
@@ -199,6 +217,7 @@ impl ReplicationRecord {
             synced: None,
             failed_syncs: 0,
             misses: 0,
+            definitions: None,
         }
     }
 
@@ -265,12 +284,25 @@ impl ReplicationRecord {
         }
     }
 
+    /// Whether it follows definitions now. They must come from the registry whose events it reads.
+    pub fn waits_for_definitions(&self) -> bool {
+        self.replication.follows_definitions
+            && self.finished.is_none()
+            && self.phase().is_some_and(|phase| phase != Phase::Diverged)
+    }
+
+    /// See [`DefinitionsProgress::held_back`].
+    pub fn held_back(&self) -> &[Pattern] {
+        self.definitions.as_ref().map_or(&[], |progress| &progress.held_back)
+    }
+
     pub fn has_misses(&self) -> bool {
         self.misses > 0 && self.phase() != Some(Phase::Diverged)
     }
 
     pub fn has_work(&self, now: Time) -> bool {
         self.has_misses()
+            || self.waits_for_definitions()
             || self.waits_for_events(now)
             || [Task::Sync, Task::Diff, Task::Finish].into_iter().any(|task| self.is_due(task, now))
     }

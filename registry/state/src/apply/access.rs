@@ -7,6 +7,7 @@ use crate::features::access::delegation::MAX_LOOKUP_NAME_BYTES;
 use crate::features::access::{
     accounts, authors, issuers, keys, managed_by, people, policies, sessions, team_objects, tokens,
 };
+use crate::features::replications::followed_objects;
 use crate::features::{audit, mirrors, quotas, teams};
 use crate::tables::Transaction;
 use roadstead_protocol::access::messages::AccessChange;
@@ -24,8 +25,18 @@ pub fn change(
     }
 
     if entry.level >= DRAFT_LEVEL {
-        team_objects::check_change(transaction, authors::caller(transaction, entry)?.as_ref(), change)?;
+        followed_objects::check_and_record(transaction, change)?;
+        team_objects::check_change(transaction, || authors::caller(transaction, entry), change)?;
     }
+    make(transaction, entry, change)
+}
+
+/// Makes a change, whatever manages its object.
+pub fn make(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    change: &AccessChange,
+) -> Result<Outcome, CommandError> {
     authors::record(transaction, entry, change)?;
     managed_by::remove_deleted(transaction, entry, change)?;
 

@@ -94,6 +94,7 @@ pub fn authorize_command<'c>(
         | Command::OnBehalf(_)
         | Command::Gate(_)
         | Command::Evaluated(_)
+        | Command::FollowDefinitions(_)
         | Command::RecordPulls(_)
         | Command::Mirror(_)
         | Command::Worker(_) => Err(Denial::Denied),

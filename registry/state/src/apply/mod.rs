@@ -4,6 +4,7 @@ pub mod access;
 pub mod authorization;
 mod cluster;
 mod expiry;
+mod following;
 mod mirrors;
 mod resources;
 
@@ -120,6 +121,7 @@ fn dispatch(transaction: &mut Transaction<'_>, entry: &Entry<'_>, command: &Comm
         Command::Mirror(command) => mirrors::apply(transaction, entry, command),
         Command::Worker(command) => resources::apply(transaction, entry, command),
         Command::Replication(command) => replications::commands::apply(transaction, entry, command),
+        Command::FollowDefinitions(follow) => following::apply(transaction, entry, follow),
         Command::Scan(command) => scans::commands::apply(transaction, entry, command),
         Command::Gate(command) => gates::admissions::apply(transaction, entry, command),
         Command::Evaluated(evaluated) => {
@@ -169,6 +171,7 @@ fn pushed_repository(command: &Command) -> Option<&RepositoryName> {
         | Command::Mirror(_)
         | Command::Worker(_)
         | Command::Replication(_)
+        | Command::FollowDefinitions(_)
         | Command::Scan(_)
         | Command::Gate(_)
         | Command::Evaluated(_) => None,

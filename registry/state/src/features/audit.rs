@@ -21,6 +21,8 @@ use roadstead_types::time::Time;
 /// How long records are kept, in milliseconds, and how many expired ones are removed with each new one.
 const AUDIT_RETENTION_MS: u64 = 90 * 24 * 3_600_000;
 const AUDIT_TRIM_RECORDS: usize = 2;
+/// How many of the definitions that one entry follows its record names.
+const MAX_NAMED_DEFINITIONS: usize = 10;
 
 /// The key of the position where the table begins.
 const AUDIT_BEGIN_KEY: &[u8] = b"audit";
@@ -138,6 +140,13 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
             ReplicationCommand::ImportExport(export) if !export.dry_run && !export.tags.is_empty() => {}
             _ => return None,
         },
+        Command::FollowDefinitions(follow) if !follow.changes.is_empty() => {
+            let named: Vec<_> =
+                follow.changes.iter().take(MAX_NAMED_DEFINITIONS).map(|(key, _)| key.to_string()).collect();
+            let rest = follow.changes.len() - named.len();
+            audited.subject =
+                Some(named.join(", ") + &if rest > 0 { format!(" and {rest} more") } else { String::new() });
+        }
         Command::Worker(command) if matches!(**command, WorkerCommand::ApplyRetention(_)) => {}
         Command::Scan(command) if **command == ScanCommand::ConfirmDatabase => {}
         Command::Access(change) => {
@@ -206,6 +215,7 @@ fn audited(command: &Command, caller: Option<&Caller>) -> Option<AuditEntry> {
         | Command::RecordPulls(_)
         | Command::ReportImageUsage(_)
         | Command::ForgetImageUsage(_)
+        | Command::FollowDefinitions(_)
         | Command::Worker(_) => return None,
         #[cfg(feature = "next-level")]
         Command::UpgradeProbe(_) => return None,

@@ -2,11 +2,12 @@
 
 use crate::entry::Entry;
 use crate::records::events::{self, Change, Event};
+use crate::records::followed;
 use crate::records::settings::ClockRecord;
 use crate::tables;
 use crate::tables::{ExpiredRecord, RecordsError, Table, Transaction, encode, keys};
 use roadstead_protocol::command::GcSettings;
-use roadstead_protocol::feature_level::CHANGES_LEVEL;
+use roadstead_protocol::feature_level::{CHANGES_LEVEL, DRAFT_LEVEL};
 use roadstead_protocol::gate::SecurityEvent;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
@@ -26,6 +27,10 @@ pub fn add(
     change: Change,
     before: Option<Digest>,
 ) {
+    if entry.level >= DRAFT_LEVEL && matches!(change, Change::ManifestDeleted { .. }) {
+        followed::record_deletion(transaction);
+    }
+
     let key = events::key(entry.position, repository, &change);
     let is_counted = entry.level >= CHANGES_LEVEL;
     let event = Event {

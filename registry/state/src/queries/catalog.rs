@@ -10,8 +10,8 @@ use roadstead_protocol::rpc::messages::{EncodedQuery, Fault};
 use roadstead_protocol::rpc::server::{decode_call, encode_answer};
 use roadstead_protocol::scan::queries as scan;
 use roadstead_protocol::{
-    browse, changes, delivery, gate, image_list, mirror, notes, query, replication, resource, retention, space,
-    statistics, uses, webhook, worker,
+    browse, changes, delivery, followed, gate, image_list, mirror, notes, query, replication, resource, retention,
+    space, statistics, uses, webhook, worker,
 };
 
 macro_rules! queries {
@@ -105,6 +105,10 @@ queries! {
         denial::ExplainDenial,
         directory::FindDeniedAlias,
         directory::GetDecidingGroups,
+        followed::GetDefinitions,
+        followed::GetDefinitionsRevision,
+        followed::ListFollowed,
+        followed::ListLacks,
         gate::GetEvidence,
         gate::GetPullGuard,
         gate::IsExempt,

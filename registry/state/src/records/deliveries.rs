@@ -3,7 +3,7 @@
 use crate::tables::{Records, RecordsError, Table, exists, keys, load, scan_named};
 use roadstead_protocol::changes::EventCursor;
 use roadstead_protocol::delivery::Attempt;
-use roadstead_protocol::resource::is_stored_name;
+use roadstead_protocol::resource::{StoredRecord, is_stored_name};
 
 /// Followed by a name.
 const DEFINITION_KIND: u8 = b'd';
@@ -26,6 +26,11 @@ pub fn list<T: serde::de::DeserializeOwned>(
     prefix: &str,
 ) -> Result<Vec<(String, T)>, RecordsError> {
     scan_named(records, table(prefix), &key(prefix), usize::MAX)
+}
+
+/// The stored resources of all kinds.
+pub fn all_stored(records: &dyn Records) -> Result<Vec<(String, StoredRecord)>, RecordsError> {
+    scan_named(records, Table::Resources, &key(""), usize::MAX)
 }
 
 pub fn attempts_key(name: &str) -> Vec<u8> {

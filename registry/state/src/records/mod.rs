@@ -10,6 +10,7 @@ pub(crate) mod content_hash;
 pub(crate) mod deleted;
 pub(crate) mod deliveries;
 pub(crate) mod events;
+pub(crate) mod followed;
 pub(crate) mod gates;
 pub(crate) mod image_ranks;
 pub(crate) mod latest;

@@ -20,24 +20,24 @@ use roadstead_protocol::replication::{
 use roadstead_protocol::resource::{ReplicationChange, ResourceChange};
 use roadstead_types::reference::Reference;
 
-fn manage(name: &str, wanted: ReplicationChange) -> Command {
+pub(super) fn manage(name: &str, wanted: ReplicationChange) -> Command {
     change(ResourceChange::Replication { name: name.into(), change: wanted })
 }
 
-fn define(name: &str, yaml: &str) -> Command {
+pub(super) fn define(name: &str, yaml: &str) -> Command {
     let body: ReplicationBody = document::read(&format!("{{from: {{url: old.test}}, {yaml}}}")).unwrap();
     manage(name, ReplicationChange::Put(Box::new(body.parse().unwrap())))
 }
 
-fn work(command: ReplicationCommand) -> Command {
+pub(super) fn work(command: ReplicationCommand) -> Command {
     Command::Replication(Box::new(command))
 }
 
-fn holder(id: u64) -> Holder {
+pub(super) fn holder(id: u64) -> Holder {
     Holder { name: "old".into(), id }
 }
 
-fn claim(world: &World, id: u64) -> Command {
+pub(super) fn claim(world: &World, id: u64) -> Command {
     let revision = world.ask(ListReplications { allow_stale: false })[0].1.revision;
     work(ReplicationCommand::Claim {
         holder: holder(id),

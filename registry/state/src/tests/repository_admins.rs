@@ -2,6 +2,7 @@
 
 mod clusters;
 pub(super) mod delegation;
+mod followed;
 mod never_widens;
 mod stored;
 mod teams;

@@ -22,6 +22,7 @@ fn account_row(account: &Account, now: Time) -> [String; 6] {
         marks([
             (account.administrator, "administrator"),
             (account.scanner, "scanner"),
+            (account.second_site, "second site"),
             (account.disabled, "disabled"),
             (is_expired(account, now), "expired"),
         ]),
@@ -49,6 +50,7 @@ pub(super) fn print_account(account: &Account, now: Time) {
     line(if is_expired(account, now) { "expired" } else { "expires" }, account.expires.as_deref().unwrap_or_default());
     line("administrator", yes(account.administrator));
     line("scanner", yes(account.scanner));
+    line("second site", yes(account.second_site));
     line("disabled", yes(account.disabled));
     line("groups", &account.groups.iter().map(String::as_str).collect::<Vec<_>>().join(" "));
     for grant in &account.grants {

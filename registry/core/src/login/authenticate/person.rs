@@ -8,12 +8,11 @@ use super::renewal::RenewedFor;
 use super::session::GROUPS_TTL_MS;
 use super::{AuthError, Authenticator};
 use roadstead_index::{Index, IndexError};
-use roadstead_protocol::access::messages::{GetLogin, LoginView, RENEWAL_LEASE_MS, SealedSession, SessionIdentity};
+use roadstead_protocol::access::messages::{
+    GetLogin, LoginView, RENEWAL_LEASE_MS, SealedSession, SessionIdentity, UNCONFIRMED_MS,
+};
 use roadstead_protocol::access::secret::SessionSecret;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
-
-/// How long tokens work after the provider last confirmed their person, if the login cannot be renewed and was not revoked.
-const UNCONFIRMED_MS: u64 = 24 * 3_600_000;
 
 fn context(session: &str) -> String {
     format!("session:{session}")

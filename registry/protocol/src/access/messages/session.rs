@@ -20,6 +20,8 @@ pub const SESSION_IDLE_MS: u64 = 12 * HOUR_MS;
 pub const SESSION_LIFETIME_MS: u64 = 7 * 24 * HOUR_MS;
 /// How long the record of a person from an issuer is kept after the last login. Tokens of the person end with it.
 pub const EXTERNAL_USER_RETENTION_MS: u64 = 30 * 24 * HOUR_MS;
+/// How long the tokens of a person work while the provider cannot be asked.
+pub const UNCONFIRMED_MS: u64 = 24 * HOUR_MS;
 
 /// Starts a session, or extends it and updates the user's identity and groups.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

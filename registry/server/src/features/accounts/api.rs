@@ -248,6 +248,7 @@ fn put(kind: AccountKind, name: &str, is_new: bool, change: &ChangeAccountFields
         groups: change.groups.clone(),
         password: None,
         is_scanner: change.scanner,
+        is_second_site: change.second_site,
     })
 }
 

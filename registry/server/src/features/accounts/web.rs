@@ -158,8 +158,10 @@ impl AccountDetailsPage {
 
 /// What the form of an account shows, and what tells it from an earlier account of the same name.
 fn version(account: &Account) -> impl Serialize {
-    let Account { created, description, disabled, administrator, expires, groups, grants, scanner, .. } = account;
-    (created, description, disabled, administrator, expires, groups, grants, scanner)
+    let Account {
+        created, description, disabled, administrator, expires, groups, grants, scanner, second_site, ..
+    } = account;
+    (created, description, disabled, administrator, expires, groups, grants, scanner, second_site)
 }
 
 /// Empty if the account does not expire.
@@ -219,6 +221,8 @@ struct AccountForm {
     administrator: Option<String>,
     disabled: Option<String>,
     scanner: Option<String>,
+    #[serde(rename = "secondSite")]
+    second_site: Option<String>,
     /// A day, or empty.
     expires: String,
 }
@@ -276,6 +280,7 @@ impl AccountForm {
         change.grants = changed(typed, &shown.grants);
         if context.repository_admin.is_administrator {
             change.scanner = changed(self.scanner.is_some(), &shown.scanner);
+            change.second_site = changed(self.second_site.is_some(), &shown.second_site);
         }
         Ok(change)
     }

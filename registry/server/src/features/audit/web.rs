@@ -102,7 +102,7 @@ impl Texts {
             "deprecate" => self.deprecated,
             "raise_level" => self.level,
             "apply_retention" => self.retentions,
-            "run_replication" | "replicate" => self.replications,
+            "run_replication" | "replicate" | "follow_definitions" => self.replications,
             TAG_ACTION | PULL_ACTION => self.security.gates,
             "undo" => self.undo,
             "set_password" => self.new_password,

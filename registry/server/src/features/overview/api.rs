@@ -12,7 +12,7 @@ use roadstead_api::mirrors::{CheckMirror, NamedMirror};
 use roadstead_api::overview::{Finding, FindingKind as Kind, GetOverview, Overview, STORAGE};
 use roadstead_api::policies::Policies;
 use roadstead_api::quotas::Quotas;
-use roadstead_api::replications::Replications;
+use roadstead_api::replications::{NamedReplication, Replications};
 use roadstead_api::retention::Retentions;
 use roadstead_api::status::GetStatus;
 use roadstead_api::stored::Stored;
@@ -31,6 +31,7 @@ use roadstead_types::time::{self, rfc3339};
 const EXPIRY_NOTICE_MS: u64 = 14 * DAY_MS;
 /// A weekly backup is enough.
 const MAX_BACKUP_AGE_MS: u64 = 8 * DAY_MS;
+const MAX_NAMED_LACKS: usize = 20;
 const FULL_PERCENT: u64 = 90;
 const CONCURRENT_QUERIES: usize = 16;
 
@@ -102,8 +103,8 @@ impl Handler for GetOverview {
         }
 
         for replication in Replications::all(context).await? {
-            findings
-                .extend(replication.problem().map(|why| finding(Kind::IncompleteReplication, &replication.name, why)));
+            let problems = replication.problem().into_iter().chain(lacks_of(&replication));
+            findings.extend(problems.map(|why| finding(Kind::IncompleteReplication, &replication.name, why)));
         }
 
         let scan_status = context.index.query(GetScanStatus).await?;
@@ -166,4 +167,22 @@ async fn expiry(context: ApiContext<'_>, robot: AccountView) -> ApiResult<Option
     let end = ends.into_iter().flatten().max().into_iter().chain(robot.expires).min();
     let near = end.filter(|end| end.0.abs_diff(now.0) < EXPIRY_NOTICE_MS);
     Ok(near.map(|end| finding(Kind::ExpiringRobot, &robot.name, rfc3339(end))))
+}
+
+/// What a second site lacks, beside the conflict that is its problem. Its page has the rest.
+fn lacks_of(replication: &NamedReplication) -> Vec<Message> {
+    let is_named = replication.cause.is_none() && replication.holding_back().is_some();
+    let lacks = &replication.lacks[usize::from(is_named)..];
+    let mut named: Vec<Message> = lacks.iter().take(MAX_NAMED_LACKS).map(|lack| lack.to_string().into()).collect();
+
+    let rest = lacks.len() - named.len();
+    named.extend((rest > 0).then(|| {
+        message!(
+            "{rest} more definitions are lacking; see `roadstead replication diff {name}`",
+            "另外缺少 {rest} 個定義；請參閱 `roadstead replication diff {name}`",
+            rest = rest.to_string(),
+            name = replication.name.clone()
+        )
+    }));
+    named
 }

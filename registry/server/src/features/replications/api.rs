@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::{CHANGED, REFRESH_INTERVAL, source};
+use super::{CHANGED, REFRESH_INTERVAL, followed, source};
 use crate::api::{ApiContext, ApiResult, Handler, ResourceHandler, check_name, parse};
 use roadstead_api::replications::{
     CheckReplication, ImportTags, ImportedTag, ImportedTags, NamedReplication, PushTag, PushedTag, ReplicationBody,
@@ -51,6 +51,10 @@ async fn check(context: ApiContext<'_>, replication: &Replication, time: Duratio
     }
 
     let is_roadstead = Box::pin(source.check_login()).await.map_err(unusable)?;
+    if replication.follows_definitions {
+        Box::pin(followed::source_settings(&source)).await?;
+    }
+
     let patterns = async {
         let listed = source::list_repositories(replication, &network, context.index, false).await?;
         let listed = listed.iter().map(String::as_str).collect::<Vec<_>>();
@@ -121,7 +125,12 @@ async fn check(context: ApiContext<'_>, replication: &Replication, time: Duratio
 impl ResourceHandler for Replications {
     async fn all(context: ApiContext<'_>) -> ApiResult<Vec<NamedReplication>> {
         let all = context.index.query(ListReplications { allow_stale: false }).await?;
-        Ok(all.into_iter().map(|(name, record)| NamedReplication::of(name, &record, context.index.time())).collect())
+        let mut named = Vec::new();
+        for (name, record) in all {
+            let lacks = followed::lacks(context.index, &name, &record).await?;
+            named.push(NamedReplication { lacks, ..NamedReplication::of(name, &record, context.index.time()) });
+        }
+        Ok(named)
     }
 
     async fn find(context: ApiContext<'_>, name: &str) -> ApiResult<NamedReplication> {
@@ -146,7 +155,10 @@ impl ResourceHandler for Replications {
         let all = Self::all(context).await?;
         let mut warnings = Vec::new();
         match all.iter().map(|before| (&before.name, &before.definition)).find(|(before, _)| *before == name) {
-            Some((_, before)) if (&before.from, &before.to) == (&new.from, &new.to) => {
+            Some((_, before))
+                if (&before.from, &before.to) == (&new.from, &new.to)
+                    && (before.definitions == new.definitions || !replication.follows_definitions) =>
+            {
                 // The other fields can be changed while the source is down.
                 if before.repositories != new.repositories {
                     warnings = check(context, &replication, APPLY_CHECK_TIME).await.unwrap_or_else(|why| vec![why]);

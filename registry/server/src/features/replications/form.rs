@@ -26,6 +26,12 @@ impl ResourceForm for Replications {
         rare("to.url", "URL of the registry to push to", "推送目標 registry 的網址", Text("https://other.example.com")),
         REPOSITORIES.default_text("all repositories", "所有儲存庫"),
         field("deletions", "If the source deletes a tag", "來源刪除標籤時", OneOf(DELETIONS)),
+        rare(
+            "definitions",
+            "Accounts, policies and other definitions of the source",
+            "來源的帳號、原則和其他定義",
+            OneOf(DEFINITIONS),
+        ),
         rare("pushes", "If a client pushes to a copied repository", "用戶端推送至複製的儲存庫時", OneOf(PUSHES)),
         rare(
             "onMiss",
@@ -69,6 +75,8 @@ impl ResourceForm for Replications {
 
 const DELETIONS: &[Choice] =
     &[by_default("Keep the copy", "保留副本"), choice("follow", "Delete the copy too", "一併刪除副本")];
+const DEFINITIONS: &[Choice] =
+    &[by_default("Do not copy them", "不複製"), choice("follow", "Follow them, for a failover", "跟隨，以備容錯移轉")];
 const PUSHES: &[Choice] = &[by_default("Refuse the push", "拒絕推送"), choice("allow", "Accept the push", "接受推送")];
 const MISSES: &[Choice] = &[
     by_default("Answer that it is not found", "回應找不到"),
@@ -84,7 +92,7 @@ const PRESETS: &[Preset] = &[
     Preset {
         title: translated("Second site", "第二站點"),
         name: "primary",
-        yaml: "{from: {url: 'https://'}, deletions: follow}",
+        yaml: "{from: {url: 'https://'}, deletions: follow, definitions: follow}",
     },
     Preset {
         title: translated("Push to another registry", "推送至其他 registry"),

@@ -1,13 +1,16 @@
 //! Replications: they copy ordinary repositories between this registry and another one, with `roadstead_upstream::copy`.
 //!
 //! `worker` gives the lease of a replication to one process. There, `pass` polls
-//! any registry, `second_site` follows the events of a Roadstead, and `pushing` those of this registry.
+//! any registry, `second_site` follows the events of a Roadstead, and `pushing` those of this registry. `followed` copies the definitions
+//! of a source, which has them `offered`.
 
 mod api;
 mod deletions;
+mod followed;
 mod form;
 mod inventory;
 mod metrics;
+mod offered;
 mod pass;
 mod patterns;
 mod pushing;
@@ -95,6 +98,7 @@ pub struct ActiveReplication {
     chunk_limit: AtomicU64,
     /// The patterns of replications with a longer `into`, whose repositories this one leaves alone.
     ceded: ArcSwap<Vec<Pattern>>,
+    definitions: followed::Follower,
 }
 
 /// A repository of a replication.
@@ -176,6 +180,7 @@ impl Replicator {
             resumes_uploads: OnceLock::new(),
             chunk_limit: AtomicU64::new(0),
             ceded: ArcSwap::default(),
+            definitions: followed::Follower::default(),
             limits: Limits::new(record.replication.bandwidth),
         }))
     }

@@ -25,6 +25,7 @@ use roadstead_upstream::copy::limits::MAX_TRANSFERS;
 use roadstead_upstream::copy::tally::Tally;
 
 const RESERVED_REASON: &str = "this name is reserved for preloads; delete the repository at the source";
+const HELD_BACK_REASON: &str = "a deny rule or a gate for it is in conflict here; see `roadstead overview`";
 const CONCURRENT_REPOSITORIES: usize = 8;
 /// Clusters report digests without their repositories, so each is looked for in all.
 const MAX_SEARCHES: usize = 1_000_000;
@@ -177,12 +178,13 @@ impl Pass {
         IndexTarget { repository, is_dry: self.is_dry }
     }
 
-    /// Whether an item must not be copied: the copy would lose its restriction, or its place is taken or reserved. Reports its repository.
-    pub fn withholds(&self, InventoryItem { repository, restricted, .. }: &InventoryItem) -> bool {
+    /// Whether an item must not be copied: the copy would lose its restriction or its guard, or its place is taken or reserved. Reports its repository.
+    pub fn withholds(&self, InventoryItem { repository, restricted, deleted, .. }: &InventoryItem) -> bool {
         let reason = match restricted {
             true => RESTRICTED_REASON,
             false if self.active.cedes(repository) => CEDED_REASON,
             false if repository.as_str().ends_with(PRELOAD_SUFFIX) => RESERVED_REASON,
+            false if !deleted && self.active.definitions.holds_back(repository) => HELD_BACK_REASON,
             false => return false,
         };
 

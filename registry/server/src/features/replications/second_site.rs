@@ -15,7 +15,7 @@ pub use comparison::compare;
 use comparison::comparing;
 use roadstead_protocol::copy_error::{CopyError, CopyResult};
 use roadstead_protocol::replication::{
-    Commit, Following, InventoryChanges, InventoryEntry, InventoryItem, ItemKey, MAX_COMMITTED_ITEMS, Phase,
+    Checkpoint, Commit, Following, InventoryChanges, InventoryEntry, InventoryItem, ItemKey, MAX_COMMITTED_ITEMS, Phase,
 };
 use roadstead_protocol::retention::attached_to;
 use roadstead_types::time::Time;
@@ -51,6 +51,15 @@ pub async fn follow(pass: &Pass) -> CopyResult {
 }
 
 impl Pass {
+    /// The next changes of the source. The definitions that they were made under are in force here first.
+    async fn guarded_changes(&self, after: &Checkpoint, wait_seconds: u64) -> CopyResult<InventoryChanges> {
+        let changes = self.active.source_changes(after, wait_seconds).await?;
+        if matches!(changes, InventoryChanges::Entries { .. }) {
+            Box::pin(self.follow_definitions()).await?;
+        }
+        Ok(changes)
+    }
+
     async fn stage_manifest(&self, item: &InventoryItem) -> CopyResult {
         let repository = self
             .active
@@ -84,7 +93,8 @@ impl Pass {
 impl SecondSite<'_> {
     /// Changes that are too many for one entry show as a comparison meanwhile.
     async fn commit(&mut self, mut items: Vec<InventoryItem>, after: Following, synced: Option<Time>) -> CopyResult {
-        items.retain(|item| if item.deleted { !is_mutant!(IgnoredDeletion) } else { item.tag.is_some() });
+        let is_change = |item: &InventoryItem| item.tag.is_some() || item.admitted_by.is_some();
+        items.retain(|item| if item.deleted { !is_mutant!(IgnoredDeletion) } else { is_change(item) });
         // Signatures come before the tags that need them to pass a gate.
         items.sort_by_key(|item| item.tag.as_ref().map_or(2, |tag| u8::from(attached_to(tag).is_none())));
 
@@ -123,7 +133,7 @@ impl SecondSite<'_> {
     async fn advance(&mut self, wait_seconds: u64) -> CopyResult<Option<Items>> {
         let active = &self.pass.active;
         let requested = active.index().time();
-        match active.source_changes(&self.state.checkpoint, wait_seconds).await? {
+        match self.pass.guarded_changes(&self.state.checkpoint, wait_seconds).await? {
             InventoryChanges::Entries { entries, more } => {
                 let synced = (!more).then(|| complete_until(&entries, requested, wait_seconds));
                 if let Some(items) = self.replay(entries, synced).await? {
@@ -210,7 +220,7 @@ impl SecondSite<'_> {
 
                 let Some(last) = entries.last().filter(|_| has_more) else { return Err(error) };
                 let InventoryChanges::Entries { entries: later, more } =
-                    active.source_changes(&last.checkpoint, 0).await?
+                    self.pass.guarded_changes(&last.checkpoint, 0).await?
                 else {
                     return Err(error);
                 };

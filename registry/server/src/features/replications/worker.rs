@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::pass::Pass;
-use super::{ActiveReplication, CHANGED, REFRESH_INTERVAL, Replicator, pushing, second_site};
+use super::{ActiveReplication, CHANGED, REFRESH_INTERVAL, Replicator, followed, pushing, second_site};
 use roadstead_index::IndexError;
 use roadstead_protocol::copy_error::CopyResult;
 use roadstead_protocol::replication::{
@@ -54,6 +54,7 @@ enum Work {
     Misses,
     Task(Task),
     Events,
+    Definitions,
 }
 
 struct HeldLease {
@@ -70,7 +71,7 @@ impl HeldLease {
     async fn claim(&self, duration: Duration) -> Result<(), IndexError> {
         let running = self.running.iter().filter_map(|(work, (_, tally))| match work {
             Work::Task(task) => Some((*task, tally.progress())),
-            Work::Misses | Work::Events => None,
+            Work::Misses | Work::Events | Work::Definitions => None,
         });
         let running = running.collect();
         let backlog = self.active.limits.backlog();
@@ -123,13 +124,19 @@ impl HeldLease {
                 || (work == Work::Events && !record.replication.is_outbound)
         };
 
-        for task in
-            [Work::Misses, Work::Task(Task::Diff), Work::Task(Task::Finish), Work::Task(Task::Sync), Work::Events]
-        {
+        for task in [
+            Work::Misses,
+            Work::Task(Task::Diff),
+            Work::Task(Task::Finish),
+            Work::Task(Task::Sync),
+            Work::Events,
+            Work::Definitions,
+        ] {
             let (is_due, is_thorough) = match task {
                 Work::Misses => (record.has_misses(), false),
                 Work::Task(task) => (record.is_due(task, now), record.is_thorough(task, now)),
                 Work::Events => (record.waits_for_events(now), false),
+                Work::Definitions => (record.waits_for_definitions(), false),
             };
             if !is_due
                 || self.running.keys().any(|other| *other == task || (is_exclusive(*other) && is_exclusive(task)))
@@ -161,6 +168,7 @@ impl HeldLease {
 async fn run(mut pass: Pass, work: Work, requests: BTreeMap<Task, u64>) -> CopyResult {
     let task = match work {
         Work::Task(task) => task,
+        Work::Definitions => return Box::pin(followed::keep_following(&pass)).await,
         Work::Misses => return pass.new_misses().await,
         Work::Events if pass.active.replication.is_outbound => return Box::pin(pushing::follow(&pass)).await,
         Work::Events => return Box::pin(second_site::follow(&pass)).await,

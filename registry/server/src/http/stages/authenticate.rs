@@ -78,6 +78,7 @@ impl Login {
         app.auth.add_cluster_grants(&mut caller, || access::possible_permissions(action)).await?;
         let mut context = RequestContext::new(Arc::clone(app), caller, is_strict);
         context.host = addressed_host(action, source, headers).map(Box::new);
+        context.is_https = matches!(action, Action::Administer(_)) && request.client_origin(app).is_https();
 
         Ok(HandlerContext {
             context,

@@ -105,6 +105,9 @@ texts! {
 
     scanner: "Scanner", "掃描器";
     scanner_hint: "A scanner can run roadstead scanner, and so read all images and report their findings.", "掃描器可以執行 roadstead scanner，因此能讀取所有映像檔並回報其弱點。";
+    second_site: "Second site", "第二站點";
+    second_site_hint: "A second site can read all images and definitions, with the hashes of passwords and tokens.", "第二站點可以讀取所有映像檔和定義，包含密碼和權杖的雜湊值。";
+    lacking: "Definitions of the source that this registry lacks", "此 registry 缺少的來源定義";
     only_tags: "Tags and images", "標籤和映像檔";
     with_events: "With scans and gates", "包含掃描和關卡";
 }

@@ -220,6 +220,7 @@ async fn the_openapi_description_has_every_operation_with_its_schemas() {
                 "selection/delete" | "unreferenced-blobs/delete" => "repository=a",
                 "inventory/changes" => "after=id.1.2.3",
                 "inventory/expiry" => "item=a:1",
+                "inventory/definitions" => "site=id",
                 "comparison" => "from=a:1&to=a:2",
                 _ if path.starts_with("scanner/") => &scanner,
                 _ => "repository=a&tag=b",
@@ -234,7 +235,7 @@ async fn the_openapi_description_has_every_operation_with_its_schemas() {
         }
     }
     // The tags of the past have the path of the tags.
-    assert_eq!(count, 153);
+    assert_eq!(count, 157);
     for reference in described.to_string().split(r##""$ref":"#"##).skip(1) {
         let pointer = reference.split('"').next().unwrap();
         assert!(described.pointer(pointer).is_some_and(Value::is_object), "{pointer}");

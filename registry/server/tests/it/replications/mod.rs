@@ -9,6 +9,7 @@ mod checks;
 mod clouds;
 mod completeness;
 mod copying;
+mod definitions;
 mod foreign;
 mod histories;
 mod imports;

@@ -93,7 +93,7 @@ impl Client {
     /// Returns a client that sends this `Authorization` header with each request.
     pub fn authorized(&self, authorization: &str) -> Self {
         let headers = HeaderMap::from_iter([(http::header::AUTHORIZATION, authorization.parse().unwrap())]);
-        Self::with(&self.base, reqwest::Client::builder().default_headers(headers))
+        Self::with(&self.base, reqwest::Client::builder().danger_accept_invalid_certs(true).default_headers(headers))
     }
 
     /// Returns a client that logs in with a name and a password or token.

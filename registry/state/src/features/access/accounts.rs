@@ -95,6 +95,7 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutAccoun
     account.is_disabled = put.is_disabled.unwrap_or(account.is_disabled);
     account.is_administrator = put.is_administrator.unwrap_or(account.is_administrator);
     account.is_scanner = put.is_scanner.unwrap_or(account.is_scanner);
+    account.is_second_site = put.is_second_site.unwrap_or(account.is_second_site);
     account.expires = match put.expires {
         None => account.expires,
         Some(AccountExpiry::Never) => None,
@@ -120,6 +121,7 @@ fn new(kind: AccountKind, created: Time) -> Account {
         password: None,
         tokens: Vec::new(),
         is_scanner: false,
+        is_second_site: false,
     }
 }
 
@@ -142,6 +144,9 @@ fn problem(put: &PutAccount, is_robot_name: bool, most_groups: usize) -> Option<
     }
     if !robot && put.is_scanner == Some(true) {
         return Some("only a robot can be a scanner".into());
+    }
+    if !robot && put.is_second_site == Some(true) {
+        return Some("only a robot can be the account of a second site".into());
     }
     if !robot && put.grants.as_ref().is_some_and(|grants| !grants.is_empty()) {
         return Some("only robots have grants of their own: a user gets what policies grant".into());

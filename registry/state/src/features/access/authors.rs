@@ -27,9 +27,9 @@ const MAX_DELEGATION_DEPTH: usize = 8;
 /// Records an author, and returns its ID.
 fn enroll(transaction: &mut Transaction<'_>, entry: &Entry<'_>, author: &Author) -> Result<u64, RecordsError> {
     let Some(id) = authors::id_of(transaction, &author.subject)? else {
-        transaction.save(Table::Settings, &authors::subject_key(&author.subject), &entry.position);
-        authors::save(transaction, entry.position, author);
-        return Ok(entry.position);
+        transaction.save(Table::Settings, &authors::subject_key(&author.subject), &entry.id);
+        authors::save(transaction, entry.id, author);
+        return Ok(entry.id);
     };
     // A login with the password of an account says nothing about its groups at an issuer.
     if author.account.is_none() || !author.groups.is_empty() {

@@ -48,7 +48,8 @@ pub fn allows(
             let is_unprivileged_robot = put.kind == AccountKind::Robot
                 && put.groups.as_ref().is_none_or(BTreeSet::is_empty)
                 && put.is_administrator != Some(true)
-                && put.is_scanner != Some(true);
+                && put.is_scanner != Some(true)
+                && put.is_second_site != Some(true);
             let grants = put.grants.as_deref();
             let has_good_grants = grants.is_none_or(|grants| are_in(&area, grants, false));
             let may_exist = match put {
@@ -86,9 +87,9 @@ pub fn allows(
     })
 }
 
-/// Whether an account is a robot that gets no permissions from a group, or as a scanner.
+/// Whether an account is a robot that gets no permissions from a group, as a scanner or as a second site.
 fn is_plain_robot(account: &Account) -> bool {
-    account.kind == AccountKind::Robot && account.groups.is_empty() && !account.is_scanner
+    account.kind == AccountKind::Robot && account.groups.is_empty() && !account.is_scanner && !account.is_second_site
 }
 
 fn are_in(area: &ManagedArea, grants: &[Grant], is_own: bool) -> bool {

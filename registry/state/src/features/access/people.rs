@@ -42,6 +42,7 @@ pub(super) fn record_login(
         tokens: before.map_or_else(Vec::new, |before| before.tokens),
         is_suspended: false,
         login,
+        confirmed_until: None,
     };
     transaction.save(Table::People, identity.subject.as_bytes(), &person);
     Ok(replaced)

@@ -60,7 +60,7 @@ pub fn may_put(records: &dyn Records, caller: &ResolvedCaller, name: &str, after
 /// Refuses a change of what follows from a team, and a change by a repository administrator of what a team's Kubernetes object manages.
 pub fn check_change(
     records: &dyn Records,
-    caller: Option<&ResolvedCaller>,
+    caller: impl FnOnce() -> Result<Option<ResolvedCaller>, RecordsError>,
     change: &AccessChange,
 ) -> Result<(), CommandError> {
     let (kind, name) = match (change, delegation::target(change)) {
@@ -75,11 +75,13 @@ pub fn check_change(
     }
 
     let is_restricted =
-        |caller: &ResolvedCaller| !caller.is_administrator && caller.subject != Some(team::subject(team));
+        |caller: ResolvedCaller| !caller.is_administrator && caller.subject != Some(team::subject(team));
     let name = if kind == TEAMS { team } else { &name };
-    match managed_by::get(records, kind, name)?.filter(|_| caller.is_some_and(is_restricted)) {
-        Some(by) => Err(invalid(format!("{name} is managed by {} in Kubernetes; change it there", by.object))),
-        None => Ok(()),
+    match managed_by::get(records, kind, name)? {
+        Some(by) if caller()?.is_some_and(is_restricted) => {
+            Err(invalid(format!("{name} is managed by {} in Kubernetes; change it there", by.object)))
+        }
+        _ => Ok(()),
     }
 }
 

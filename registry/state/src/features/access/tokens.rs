@@ -10,10 +10,12 @@ use crate::features::access::{accounts, authors, limits};
 use crate::records::access::people::{self, ExternalUser};
 use crate::records::access::sessions;
 use crate::records::access::tokens::{self, Token};
+use crate::records::followed;
 use crate::tables::{Records, RecordsError, Table, Transaction};
 use roadstead_protocol::access::messages::{LAST_USED_RESOLUTION_MS, PutToken, has_own_record};
 use roadstead_protocol::access::policy::MAX_DESCRIPTION_BYTES;
 use roadstead_protocol::command::{Outcome, Refusal};
+use roadstead_protocol::followed::{Key, Kind};
 use roadstead_types::time::Time;
 
 /// The most grants that limit a token.
@@ -35,12 +37,9 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutToken)
 
     let repository_admins = authors::repository_admins_of_token(transaction, entry, put)?;
     let most = limits::in_force(transaction)?.tokens;
-    let mut replaced = Vec::new();
+    let replaced = replaced_by(transaction, put)?;
     update_list(transaction, &put.account, |tokens| {
-        if let Some(keep) = put.keep {
-            let drop = tokens.len().saturating_sub(keep as usize);
-            replaced.extend(tokens.drain(..drop));
-        }
+        tokens.retain(|id| !replaced.contains(id));
         if tokens.len() >= most {
             let reason = format!("{} has {most} tokens already: delete some", put.account);
             return Err(Refusal::AccessInvalid { reason });
@@ -68,8 +67,31 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutToken)
     Ok(Outcome::Done)
 }
 
-/// Changes the list of tokens of an account or of a person without one.
-fn update_list(
+/// The older tokens that a new one does not keep. Followed tokens end only at their source.
+fn replaced_by(records: &dyn Records, put: &PutToken) -> Result<Vec<String>, RecordsError> {
+    let Some(keep) = put.keep else { return Ok(Vec::new()) };
+    let mut older = Vec::new();
+    for id in list(records, &put.account)? {
+        if !followed::is_followed(records, &Key(Kind::Token, id.clone()))? {
+            older.push(id);
+        }
+    }
+    older.truncate(older.len().saturating_sub(keep as usize));
+    Ok(older)
+}
+
+/// The tokens of an account or of a person without one, the oldest first.
+pub fn list(records: &dyn Records, account: &str) -> Result<Vec<String>, RecordsError> {
+    let found = if has_own_record(account) {
+        people::get(records, account)?.map(|person| person.tokens)
+    } else {
+        crate::records::access::accounts::get(records, account)?.map(|account| account.tokens)
+    };
+    Ok(found.unwrap_or_default())
+}
+
+/// Changes that list.
+pub fn update_list(
     transaction: &mut Transaction<'_>,
     account: &str,
     change: impl FnOnce(&mut Vec<String>) -> Result<(), Refusal>,

@@ -11,14 +11,19 @@ use crate::features::gates::definitions::{MAX_PARENTS, MAX_PARTS};
 use crate::features::gates::exemptions;
 use crate::features::places::with_parents;
 use crate::features::{events, mirrors};
-use crate::records::deleted;
 use crate::records::gates::{self, ActiveGate, Admission};
 use crate::records::manifests::{self, ManifestRecord};
 use crate::records::revisions::Summary;
+use crate::records::{deleted, followed};
 use crate::tables::{Records, RecordsError, Table, Transaction, keys, load};
 use roadstead_protocol::command::{Evaluated, Outcome, Refusal};
 use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
-use roadstead_protocol::gate::{Candidate, GateCommand, GateDecision, SecurityEvent, SecurityEventKind};
+use roadstead_protocol::followed::{Key, Kind};
+use roadstead_protocol::gate::{
+    Candidate, GATES, GateCommand, GateDecision, GateScope, SecurityEvent, SecurityEventKind,
+};
+use roadstead_protocol::replication::subject_of;
+use roadstead_protocol::resource::stored_name;
 use roadstead_types::content::Content;
 use roadstead_types::digest::Digest;
 use roadstead_types::image_document::Descriptor;
@@ -79,6 +84,59 @@ fn mark(
     }
 }
 
+fn gate_key(name: &str) -> Key {
+    Key(Kind::Resource, stored_name(GATES, name))
+}
+
+/// Those of the gates on the pulls of a manifest that have admitted it, or are newer than it. `None` if there are no such gates.
+pub fn admitting_gates(
+    records: &dyn Records,
+    name: &RepositoryName,
+    digest: &Digest,
+    only_followed: bool,
+) -> Result<Option<BTreeSet<String>>, RecordsError> {
+    let guards = |scope: &GateScope| scope.pulls && scope.covers(name);
+    let mut found: Option<BTreeSet<_>> = None;
+    for gate in gates::active(records)?.unwrap_or_default().iter().filter(|gate| guards(&gate.scope)) {
+        if only_followed && !followed::is_followed(records, &gate_key(&gate.name))? {
+            continue;
+        }
+        let manifest = manifests::get(records, name, digest)?;
+        let is_admitted =
+            manifest.is_some_and(|it| it.admission.is_none_or(|admission| !admission.is_needed(gate, guards)));
+        found.get_or_insert_default().extend(is_admitted.then(|| gate.name.clone()));
+    }
+    Ok(found)
+}
+
+/// Makes the followed gates admit a manifest exactly as they do at their source. The gates of this registry keep their decisions.
+pub fn follow(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    (name, digest): (&RepositoryName, &Digest),
+    at_source: &BTreeSet<String>,
+) -> Result<(), RecordsError> {
+    let Some(manifest) = manifests::get(transaction, name, digest)? else { return Ok(()) };
+
+    let mut admitting = Vec::new();
+    for gate in gates::active(transaction)?.unwrap_or_default().iter().filter(|gate| gate.scope.covers(name)) {
+        let is_admitted = if gate.scope.pulls && followed::is_followed(transaction, &gate_key(&gate.name))? {
+            at_source.contains(&gate.name)
+        } else {
+            manifest.admission.as_ref().is_none_or(|admission| !admission.is_needed(gate, |scope| scope.covers(name)))
+        };
+        admitting.extend(is_admitted.then(|| gate.name.clone()));
+    }
+
+    let admission = Some(Admission(entry.position, admitting.clone()));
+    let children = manifest.children.clone();
+    transaction.save(Table::Manifests, &keys::in_repository(name, digest), &ManifestRecord { admission, ..manifest });
+
+    // The admission of a tag at the source has admitted its platforms, without an event for them.
+    admitting.retain(|gate| at_source.contains(gate));
+    children.iter().try_for_each(|child| admit(transaction, (name, child), &admitting))
+}
+
 /// The decisions of a command, unless a gate or an exception has changed since they were made.
 pub fn decisions<'j>(records: &dyn Records, evaluated: &'j Evaluated) -> Result<&'j [GateDecision], RecordsError> {
     Ok(if Summary::load(records)?.stored == Some(evaluated.revision) { &evaluated.decisions } else { &[] })
@@ -94,7 +152,15 @@ pub fn guard_tag(
     is_restoring: bool,
 ) -> Result<(), RecordsError> {
     let Some(all) = gates::active(transaction)? else { return Ok(()) };
-    let gates: Vec<_> = all.iter().filter(|gate| gate.scope.guards(name, tag)).collect();
+    let mut gates = Vec::new();
+    for gate in all.iter().filter(|gate| gate.scope.guards(name, tag)) {
+        // The source of a followed gate has decided on the tags that come from there.
+        let follower = followed::replication_of(transaction, &gate_key(&gate.name))?;
+        if follower.is_none_or(|follower| entry.cause != Some(&subject_of(&follower))) {
+            gates.push(gate);
+        }
+    }
+
     // The tags of a mirror are those of its upstream.
     if gates.is_empty()
         || mirrors::definitions::push_refusal(transaction, name)?.is_some()

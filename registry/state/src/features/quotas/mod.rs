@@ -17,11 +17,12 @@ use crate::features::access::limits;
 use crate::records::access::counters;
 use crate::records::queue::{self, Item};
 use crate::records::quotas::{self, DIGEST_COUNT_KEY, Phase, QuotaRecord, SHARE_USAGE_KEY, Usage};
-use crate::records::{blobs, links, manifests};
+use crate::records::{blobs, followed, links, manifests};
 use crate::tables::{Records, RecordsError, Table, Transaction, keys, load, prefix_end, scan_keys};
 use roadstead_protocol::access::quota::{Quota, QuotaPattern};
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal};
+use roadstead_protocol::followed::{Key, Kind};
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -30,7 +31,7 @@ use roadstead_types::repository_name::RepositoryName;
 const QUOTA_STEP_RECORDS: usize = if cfg!(test) { 3 } else { 500 };
 
 /// The quotas that a record of a repository counts for now, each with its share: their count has passed the record's key. A default that
-/// a team's quota replaces has no limits, but goes on counting.
+/// a team's quota replaces has no limits, but goes on counting. The same holds for a followed quota, which its source enforces.
 fn counting<'n>(
     records: &dyn Records,
     phase: Phase,
@@ -40,15 +41,18 @@ fn counting<'n>(
     let Some(quotas) = in_force::in_force(records)? else { return Ok(Vec::new()) };
     let candidates: Vec<_> = quotas.candidates(name.as_str()).collect();
 
-    let counting = |(quota, record): &&(String, QuotaRecord)| {
-        let share = record.share_of(name.as_str()).filter(|_| record.has_counted(phase, key))?;
+    let mut counting = Vec::new();
+    for (quota, record) in &candidates {
+        let Some(share) = record.share_of(name.as_str()).filter(|_| record.has_counted(phase, key)) else { continue };
+        let is_replaced = candidates.iter().any(|(_, other)| other.replaces(record, &share));
+
         let mut record = record.clone();
-        if candidates.iter().any(|(_, other)| other.replaces(&record, &share)) {
+        if is_replaced || followed::is_followed(records, &Key::of(Kind::Quota, quota))? {
             (record.quota.bytes, record.quota.tags) = (None, None);
         }
-        Some((quota.clone(), record, share))
-    };
-    Ok(candidates.iter().filter_map(counting).collect())
+        counting.push((quota.clone(), record, share));
+    }
+    Ok(counting)
 }
 
 /// The quotas of a repository, each with its name and the usage of the repository's share.
@@ -106,8 +110,8 @@ pub fn store(
             }
             counters::save(transaction, &access);
 
-            queue::push(transaction, entry.time, &Item::CountQuota { name: name.to_owned(), id: entry.position });
-            QuotaRecord { quota: quota.clone(), id: entry.position, phase: Phase::Links, after: Bytes::new(), team }
+            queue::push(transaction, entry.time, &Item::CountQuota { name: name.to_owned(), id: entry.id });
+            QuotaRecord { quota: quota.clone(), id: entry.id, phase: Phase::Links, after: Bytes::new(), team }
         }
     };
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 
 use crate::command_error::{CommandError, invalid};
 use crate::entry::Entry;
-use crate::features::replications::origins;
+use crate::features::replications::{followed_objects, origins};
 use crate::features::uses;
 use crate::records::queue::{self, Item};
 use crate::records::replications::{self, RECORD_KIND, SCOPES_KEY, Scope, UPLOADS_KIND};
@@ -141,6 +141,10 @@ fn put(
         record = ReplicationRecord { created, following, misses, ..record };
     }
 
+    if !replication.follows_definitions {
+        followed_objects::release(transaction, name)?;
+    }
+
     let Replication { allows_pushes, follows_deletions, is_outbound, .. } = *replication;
     let scope =
         Scope { name: name.to_owned(), created: record.created, repositories, allows_pushes, follows_deletions };
@@ -170,6 +174,7 @@ pub fn finish(
 ) -> Result<(), RecordsError> {
     (record.finished, record.lease) = (Some(entry.time), None);
     record.requests.clear();
+    followed_objects::grant_ranks(transaction, name)?;
     detach(transaction, entry, name, record)
 }
 
@@ -200,6 +205,7 @@ fn detach(
 ) -> Result<(), RecordsError> {
     origins::record_end(transaction, entry, name, &record.replication);
     set_scope(transaction, entry, name, None)?;
+    followed_objects::release(transaction, name)?;
     transaction.remove_existing(Table::Replications, &replications::key(UPLOADS_KIND, name))?;
     forget(transaction, entry.time, record.created)
 }

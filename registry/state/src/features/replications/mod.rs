@@ -2,7 +2,9 @@
 
 pub mod attachments;
 pub mod definitions;
+pub mod followed_objects;
 pub mod local_changes;
+pub mod offered;
 pub mod origins;
 pub mod scopes;
 pub mod targets;

@@ -9,14 +9,15 @@ use crate::features::access::guard::bounds;
 use crate::features::replications;
 use crate::features::retention::usage;
 use crate::records::content_hash::ContentHash;
-use crate::records::repositories;
 use crate::records::retention::{self, DEFINITION_KIND, EXCEEDED_LIMIT_KIND, RepositoryState, Retentions};
 use crate::records::revisions::Summary;
+use crate::records::{followed, repositories};
 use crate::tables::{Records, RecordsError, Table, Transaction, encode, scan_prefix};
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::access::pattern::matches_any;
 use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::followed::{Key, Kind};
 use roadstead_protocol::retention::{Allowance, CAUSE_PREFIX, ExceededLimit, Mode, Retention, Rules};
 use roadstead_types::repository_name::RepositoryName;
 
@@ -32,7 +33,9 @@ pub fn of_repository(records: &dyn Records, repository: &RepositoryName) -> Resu
     }
 
     for (name, retention) in retention::all(records)?.iter() {
-        if matches_any(&retention.repositories, repository.as_str()) {
+        if matches_any(&retention.repositories, repository.as_str())
+            && !followed::is_followed(records, &Key::of(Kind::Retention, name))?
+        {
             let mut retention = retention.clone();
             let verbs = delegation::verbs_of(ObjectKind::Retention);
             if !bounds::have(records, ObjectKind::Retention, name, verbs, repository.as_str())? {

@@ -8,11 +8,13 @@ use crate::features::access::{accounts, authors, managed_by, policies};
 use crate::features::{retention, stored, webhooks};
 use crate::records;
 use crate::records::access::accounts::Account;
+use crate::records::followed;
 use crate::tables::Transaction;
 use roadstead_protocol::access::delegation::{ObjectKind, ObjectName};
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::policy::{Grant, Policy};
+use roadstead_protocol::followed::{Key, Kind};
 use roadstead_protocol::resource::ResourceChange;
 use roadstead_protocol::retention::{Mode, Retention};
 use roadstead_protocol::webhook::Webhook;
@@ -58,6 +60,11 @@ pub(super) fn narrow_objects(
 
     for (object, number) in objects.iter().zip(1..) {
         let name = &object.name;
+        // Its source narrows it, and sends the result.
+        if followed::is_followed(transaction, &Key(Kind::of(object.kind), name.clone()))? {
+            continue;
+        }
+
         let guard = format!("{team}-left-{}-{number}", entry.position);
         let has_rest = match object.kind {
             ObjectKind::Robot => narrow_robot(transaction, name, kept)?,

@@ -130,7 +130,8 @@ fn end_task(
 
     match task {
         Task::Sync if report.is_complete() => {
-            (record.synced, record.failed_syncs) = (record.synced.max(Some(report.began)), 0);
+            record.synced = record.synced.max(Some(report.began).filter(|_| record.held_back().is_empty()));
+            record.failed_syncs = 0;
         }
         Task::Sync => record.failed_syncs = record.failed_syncs.saturating_add(1),
         Task::Finish if is_answer && is_accepted => {

@@ -2,9 +2,10 @@
 
 use crate::command_error::{CommandError, invalid};
 use crate::entry::Entry;
+use crate::features::gates::admissions;
 use crate::features::replications::attachments::without_kept_attachments;
-use crate::features::replications::local_changes;
 use crate::features::replications::scopes::{awaits_sync, scope_of};
+use crate::features::replications::{followed_objects, local_changes};
 use crate::features::untagged;
 use crate::operations;
 use crate::records::access::policies;
@@ -65,6 +66,8 @@ pub(super) fn commit(
             if !record.accepts_source
                 && state.digest().is_some_and(|digest| item.deleted || digest != item.digest)
                 && policies.rules.is_write_once(item.repository.as_str(), tag.as_str())
+                && (!record.replication.follows_definitions
+                    || followed_objects::own_rules(transaction)?.is_write_once(item.repository.as_str(), tag.as_str()))
             {
                 return Err(invalid(format!(
                     "{} is write-once here, and the source has changed it; to follow that, run `roadstead replication sync {name} --accept-source`",
@@ -77,6 +80,9 @@ pub(super) fn commit(
         if entry.level >= RELEASE_0_4_LEVEL && record.following.is_none() && item.deleted && item.tag.is_none() {
             remove_lists_of(transaction, entry, &item.repository, item.digest, &commit.items)?;
         }
+        if let Some(gates) = item.admitted_by.as_ref().filter(|_| record.replication.follows_definitions) {
+            admissions::follow(transaction, entry, (&item.repository, &item.digest), gates)?;
+        }
         items.push(item);
     }
 
@@ -84,7 +90,9 @@ pub(super) fn commit(
     if commit.needs_sync && record.failed_syncs == 0 {
         record.requests.insert(Task::Sync, entry.position);
     }
-    let is_behind = record.replication.is_outbound && awaits_sync(&record);
+    let lacks_images = !record.held_back().is_empty() || record.requests.contains_key(&Task::Sync);
+    let is_behind = (record.replication.is_outbound && awaits_sync(&record))
+        || (record.replication.follows_definitions && lacks_images);
     if record.phase() == Some(Phase::Following) && record.missing() == 0 && !is_behind {
         record.synced = record.synced.max(commit.synced);
     }

@@ -30,6 +30,7 @@ fn view(name: &str, account: Account) -> AccountView {
         grants: account.grants,
         has_password: account.password.is_some(),
         is_scanner: account.is_scanner,
+        is_second_site: account.is_second_site,
     }
 }
 

@@ -65,7 +65,7 @@ impl Query for GetPullGuard {
         };
 
         Ok(Ok(PullGuard {
-            guards_pull: !may_push && !caller.is_trivy() && !admissions::pull_gates(records, name)?.is_empty(),
+            guards_pull: !may_push && !caller.pulls_everything() && !admissions::pull_gates(records, name)?.is_empty(),
             can_be_reader: caller.repository_admins().next().is_none(),
             tag_gate: all.iter().find(guards_tag).map(|gate| gate.name.clone()),
         }))

@@ -4,6 +4,7 @@ use std::ops::ControlFlow;
 
 use crate::features;
 use crate::features::access::guard::{self, ResolvedCaller};
+use crate::features::gates::admissions;
 use crate::features::replications::origins;
 use crate::features::replications::scopes::scope_of;
 use crate::queries::query::Query;
@@ -48,6 +49,17 @@ fn pushed(record: &TagRecord) -> Option<Time> {
     record.copied.as_ref().map_or(Some(record.time), |copied| copied.pushed)
 }
 
+/// Its time is 0 if the entry has no events.
+fn checkpoint(records: &dyn Records, position: u64) -> Result<Checkpoint, RecordsError> {
+    let (registry, epoch) = settings::cluster(records)?.map(|cluster| (cluster.id, cluster.epoch)).unwrap_or_default();
+    let first = scan_prefix_decoded::<Event>(records, Table::Events, &keys::position(position), 1)?.pop();
+    Ok(Checkpoint { registry, epoch, position, time: first.map(|(_, event)| event.time).unwrap_or_default() })
+}
+
+pub(super) fn latest_checkpoint(records: &dyn Records) -> Result<Checkpoint, RecordsError> {
+    checkpoint(records, events::latest_position(records, None)?.unwrap_or(settings::clock(records)?.events_since))
+}
+
 impl Reader<'_> {
     fn shows(&self, name: &RepositoryName) -> Result<bool, RecordsError> {
         Ok((self.scope.repositories.is_empty() || matches_any(&self.scope.repositories, name.as_str()))
@@ -64,12 +76,14 @@ impl Reader<'_> {
         Ok(mirrors::restrictions::in_force(self.records)?.is_some_and(|names| names.contains(name.as_str())))
     }
 
-    /// Its time is 0 if the entry has no events.
-    fn checkpoint(&self, position: u64) -> Result<Checkpoint, RecordsError> {
-        let (registry, epoch) =
-            settings::cluster(self.records)?.map(|cluster| (cluster.id, cluster.epoch)).unwrap_or_default();
-        let first = scan_prefix_decoded::<Event>(self.records, Table::Events, &keys::position(position), 1)?.pop();
-        Ok(Checkpoint { registry, epoch, position, time: first.map(|(_, event)| event.time).unwrap_or_default() })
+    /// A second site compares what its source says with what the followed gates say here.
+    fn add_admissions(&self, item: &mut InventoryItem) -> Result<(), RecordsError> {
+        if !item.deleted && self.caller.as_ref().is_none_or(|caller| caller.is_second_site) {
+            let only_followed = self.caller.is_none();
+            item.admitted_by =
+                admissions::admitting_gates(self.records, &item.repository, &item.digest, only_followed)?;
+        }
+        Ok(())
     }
 
     fn page(&self, query: &ListInventory) -> Result<InventoryPage, RecordsError> {
@@ -98,9 +112,8 @@ impl Reader<'_> {
             Ok(go_on_if(items.len() < PAGE_ITEMS))
         })?;
 
-        let position =
-            events::latest_position(self.records, None)?.unwrap_or(settings::clock(self.records)?.events_since);
-        Ok(InventoryPage { more: items.len() >= PAGE_ITEMS, items, checkpoint: self.checkpoint(position)? })
+        items.iter_mut().try_for_each(|item| self.add_admissions(item))?;
+        Ok(InventoryPage { more: items.len() >= PAGE_ITEMS, items, checkpoint: latest_checkpoint(self.records)? })
     }
 
     fn add_repository(
@@ -155,7 +168,7 @@ impl Reader<'_> {
     }
 
     fn changes(&self, after: &Checkpoint) -> Result<InventoryChanges, RecordsError> {
-        let own = self.checkpoint(after.position)?;
+        let own = checkpoint(self.records, after.position)?;
         let oldest = settings::clock(self.records)?.events_since;
         let causes = [
             (own.registry != after.registry, "the source is another registry than before"),
@@ -202,6 +215,7 @@ impl Reader<'_> {
             Ok(ControlFlow::Continue(()))
         })?;
 
+        entries.iter_mut().flat_map(|entry| &mut entry.items).try_for_each(|item| self.add_admissions(item))?;
         Ok(InventoryChanges::Entries { entries, more })
     }
 

@@ -1,6 +1,7 @@
 //! Queries about replications and imports.
 
 mod attachments;
+mod followed;
 mod imports;
 mod inventory;
 mod served;

@@ -8,25 +8,12 @@ use serde::{Deserialize, Serialize};
 
 use crate::records::content_hash::ContentHash;
 use crate::records::record_cache::RecordCache;
-use crate::tables::{Records, RecordsError, Table, Transaction, load, scan_named, scan_prefix_decoded};
-use roadstead_protocol::access::delegation::{ObjectKind, ObjectName, Reach};
-use roadstead_protocol::access::groups::Groups;
+use crate::tables::{Records, RecordsError, Table, Transaction, encode, load, scan_named, scan_prefix_decoded};
+pub use roadstead_protocol::access::delegation::Author;
+use roadstead_protocol::access::delegation::{ObjectKind, ObjectName};
 
 /// The subject of an author that has not logged in.
 pub const ANONYMOUS: &str = "anonymous";
-
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Author {
-    pub subject: String,
-    /// The value of `{user}` in patterns.
-    pub name: Option<String>,
-    /// Its account, which has its own groups and permissions.
-    pub account: Option<String>,
-    /// Its groups from LDAP or an issuer, as the registry has last seen them.
-    pub groups: Groups,
-    /// What it could do when its account was deleted.
-    pub last_reach: Option<Reach>,
-}
 
 /// What is recorded about an object.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -53,6 +40,13 @@ pub fn subject_key(subject: &str) -> Vec<u8> {
     let mut hash = ContentHash::default();
     hash.add(subject.as_bytes());
     [b"authors/subject/".as_slice(), &hash.finish()].concat()
+}
+
+/// Leads to the ID of a deleted author of another registry.
+pub fn deleted_author_key(author: &Author) -> Vec<u8> {
+    let mut hash = ContentHash::default();
+    hash.add(&encode(author));
+    [b"authors/followed/".as_slice(), &hash.finish()].concat()
 }
 
 pub fn object_key(kind: ObjectKind, name: &str) -> Vec<u8> {

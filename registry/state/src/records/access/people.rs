@@ -40,6 +40,9 @@ pub struct ExternalUser {
     /// The IDs of the tokens that the person has made for such an account. Some may be deleted by now.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub account_tokens: Vec<String>,
+    /// For a person whose login is at the source of a second site. This registry cannot renew it, so the tokens stop at this time.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub confirmed_until: Option<Time>,
 }
 
 /// The latest session of a person, which the tokens renew at the provider. Its record stays after the browser has left.
@@ -59,6 +62,7 @@ impl ExternalUser {
         let issuer = issuers::get(records, &self.issuer_version.issuer)?;
         Ok(!self.is_suspended
             && now < self.ends()
+            && self.confirmed_until.is_none_or(|until| now < until)
             && issuer.is_some_and(|issuer| issuer.version == self.issuer_version.version))
     }
 }

@@ -209,7 +209,7 @@ impl Carrier<'_, '_> {
     }
 
     fn delete(&mut self, kind: &str, name: &str, deletion: &AccessChange) -> Result<(), CommandError> {
-        access::change(self.transaction, &self.entry, deletion)?;
+        access::make(self.transaction, &self.entry, deletion)?;
         self.lines.push(format!("{kind} {name}: deleted"));
         Ok(())
     }

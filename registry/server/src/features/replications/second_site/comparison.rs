@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 
+use super::super::followed;
 use super::super::pass::{Pass, for_each};
 use super::{Failure, SecondSite};
 use roadstead_protocol::copy_error::{CopyError, CopyResult, Reach};
@@ -33,6 +34,13 @@ pub async fn compare(pass: &Pass) -> CopyResult<bool> {
         None => match pass.active.source_checkpoint().await? {
             Some(checkpoint) if has_polled => comparing(checkpoint),
             Some(checkpoint) => pass.first_state(checkpoint).await?,
+            // Polling would copy images without the rules that hide them.
+            None if pass.active.replication.follows_definitions => {
+                followed::source_settings(&pass.active.remote).await.map_err(|why| CopyError::Stopped(why.into()))?;
+                return Err(CopyError::Stopped(
+                    "the source does not list its inventory; use its URL without a path".into(),
+                ));
+            }
             None => return Ok(false),
         },
     };
@@ -51,6 +59,8 @@ pub async fn compare(pass: &Pass) -> CopyResult<bool> {
     let misses = pass.misses().await?;
     let result = Box::pin(site.sync()).await;
     site.explain(result).await?;
+    // It has caught up, so the guards that the source has lifted can go.
+    Box::pin(pass.follow_definitions()).await?;
 
     pass.report_inventory().await?;
     pass.settle(misses).await.map(|()| true)
@@ -226,7 +236,9 @@ impl SecondSite<'_> {
             tally.look_at(&item.repository);
             let is_wanted = match ours.get(key) {
                 _ if pass.withholds(item) => false,
-                own if item.tag.is_none() => own.is_none() || pass.is_thorough,
+                own if item.tag.is_none() => {
+                    own.is_none_or(|own| own.admitted_by != item.admitted_by) || pass.is_thorough
+                }
                 // An equal tag of this registry follows from now on.
                 Some(own) if own.digest == item.digest => {
                     equal += 1;

@@ -8,7 +8,10 @@ use roadstead_protocol::replication::{Checkpoint, InventoryChanges, InventoryIte
 use roadstead_upstream::{UpstreamError, if_offered};
 
 impl ActiveReplication {
-    async fn call<E: Endpoint<Body = ()>>(&self, request: E) -> Result<E::Response, UpstreamError> {
+    pub(in super::super) async fn call<E: Endpoint<Body = ()>>(
+        &self,
+        request: E,
+    ) -> Result<E::Response, UpstreamError> {
         // Credentials can be those of a path.
         let path = self.replication.repositories.first().map_or("", |pattern| pattern.as_str());
         self.limits.patiently(|| self.remote.call(&request, path)).await
@@ -22,6 +25,7 @@ impl ActiveReplication {
         for item in items {
             let name = self.replication.target_name(item.repository.as_str());
             item.repository = name.parse().map_err(|error| CopyError::Stopped(format!("{name}: {error}")))?;
+            item.admitted_by.take_if(|_| !self.replication.follows_definitions);
         }
         Ok(())
     }

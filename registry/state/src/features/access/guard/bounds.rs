@@ -73,6 +73,7 @@ impl ResolvedCaller {
             grants: Vec::new(),
             is_administrator: false,
             is_scanner: false,
+            is_second_site: false,
             account: None,
             limits: None,
             everyone: Verbs::NONE,

@@ -37,6 +37,7 @@ pub struct ResolvedCaller {
     grants: Vec<Grant>,
     pub is_administrator: bool,
     is_scanner: bool,
+    pub is_second_site: bool,
     /// The account that the caller uses.
     account: Option<String>,
     pub limits: Option<TokenLimits>,
@@ -58,6 +59,7 @@ pub fn resolve_caller(records: &dyn Records, caller: &Caller) -> Result<Result<R
         grants: caller.grants.clone(),
         is_administrator: false,
         is_scanner: false,
+        is_second_site: false,
         account: None,
         limits: caller.limits.clone(),
         everyone: anonymous_verbs(caller.everyone),
@@ -126,6 +128,7 @@ pub fn resolve_caller(records: &dyn Records, caller: &Caller) -> Result<Result<R
     resolved.is_administrator = account.is_administrator;
     // A token that a repository administrator has made stays within its repositories.
     resolved.is_scanner = account.is_scanner && resolved.bounds.is_empty();
+    resolved.is_second_site = account.is_second_site && resolved.bounds.is_empty();
     resolved.account = Some(proof.account.clone());
 
     Ok(Ok(resolved))
@@ -184,8 +187,7 @@ impl ResolvedCaller {
         let principal = self.principal();
         let rules = &self.policies.rules;
 
-        // No rule hides an image from its scan. The token names the one repository.
-        if self.is_administrator || (verb == Verb::Pull && self.is_trivy()) {
+        if self.is_administrator || (verb == Verb::Pull && self.pulls_everything()) {
             return Decision { is_allowed: true, reason: DecisionReason::Administrator };
         }
         if self.subject.is_none() && self.restricted.as_ref().is_some_and(|names| names.contains(repository)) {
@@ -243,8 +245,11 @@ impl ResolvedCaller {
 
     /// The prefixes of all repositories that lists can show to the caller.
     pub fn visible_prefixes(&self) -> VisiblePrefixes {
-        let prefixes =
-            if self.is_administrator { VisiblePrefixes::all() } else { self.compiled().visible_prefixes().clone() };
+        let prefixes = if self.is_administrator || self.is_second_site {
+            VisiblePrefixes::all()
+        } else {
+            self.compiled().visible_prefixes().clone()
+        };
         match &self.limits {
             Some(limits) => prefixes.intersection(&VisiblePrefixes::of_limits(limits, Verb::Pull)),
             None => prefixes,
@@ -265,8 +270,22 @@ impl ResolvedCaller {
     }
 
     /// Whether the caller has one of the short tokens that scanners get for Trivy.
-    pub fn is_trivy(&self) -> bool {
+    fn is_trivy(&self) -> bool {
         self.limits.is_some() && self.subject.as_deref() == Some(SCANNER_SUBJECT)
+    }
+
+    /// Whether no rule and no gate hides an image from the caller. The token of Trivy names its one repository.
+    pub fn pulls_everything(&self) -> bool {
+        self.is_trivy() || self.is_second_site
+    }
+
+    /// Checks that the caller is a second site, without a limited token. An administrator is none: hashes go only where they are needed.
+    pub const fn check_second_site(&self) -> Result<(), Denial> {
+        match self.subject {
+            _ if self.is_second_site && self.limits.is_none() => Ok(()),
+            Some(_) => Err(Denial::Denied),
+            None => Err(Denial::Unauthenticated),
+        }
     }
 
     /// Whether the caller's credentials allow a push, although its bearer token may have been requested only for a pull.
