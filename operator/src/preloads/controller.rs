@@ -19,6 +19,7 @@ use super::plan::plan;
 use super::pod::{self, PullPod, Start};
 use super::preload::{Preload, Preloads};
 use super::reason::{Failure, Reason};
+use super::report::{Reporter, report_of};
 use super::spec::Settings;
 use super::status::{self, PRELOADED, Summary, WORKING};
 use super::tags::{Found, TagWatch};
@@ -51,6 +52,8 @@ pub(super) struct Controller {
     /// The task of each valid preload that follows its tags, by UID.
     tag_watches: BTreeMap<String, JoinHandle<()>>,
     found: UnboundedSender<Found>,
+    /// One for each preload that has its robot, by UID.
+    reporters: BTreeMap<String, Reporter>,
     /// Whether there may be pull secrets that no preload needs.
     has_orphans: bool,
     /// The tasks that each delete such a pull secret and its robot, by the name of the Secret.
@@ -68,6 +71,7 @@ impl Controller {
             preloads: Preloads::new(),
             tag_watches: BTreeMap::new(),
             found,
+            reporters: BTreeMap::new(),
             has_orphans: true,
             deletions: BTreeMap::new(),
         }
@@ -134,7 +138,24 @@ impl Controller {
             }
         }
 
+        self.update_reporters();
         pause
+    }
+
+    /// The registry gets what the status says.
+    fn update_reporters(&mut self) {
+        self.reporters.retain(|uid, _| self.preloads.contains_key(uid));
+        for (uid, preload) in &self.preloads {
+            let Some((spec, _)) = preload.inputs() else { continue };
+            let report = report_of(&spec.tags, &preload.written.images);
+            if let Some(reporter) = self.reporters.get(uid) {
+                reporter.update(report);
+            } else {
+                let reporter =
+                    Reporter::start(self.operator.clone(), self.admin_clients.clone(), preload.object.clone(), report);
+                self.reporters.insert(uid.clone(), reporter);
+            }
+        }
     }
 
     /// Makes `preloads` and their tasks match the objects.

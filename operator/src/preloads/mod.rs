@@ -1,7 +1,7 @@
 //! Reconciles `RegistryPreload`: makes Kubernetes nodes pull images before Pods need them.
 //!
 //! One loop serves all preloads, since they take turns on each node. It watches the cluster (`cluster`) and the registries (`tags`),
-//! lets `plan` decide, and `controller` creates the Pods (`pod`) and writes the `status`.
+//! lets `plan` decide, and `controller` creates the Pods (`pod`) and writes the `status`, of which the registry gets a `report`.
 
 mod cluster;
 mod controller;
@@ -12,6 +12,7 @@ mod pod;
 mod preload;
 mod progress;
 mod reason;
+mod report;
 mod robot;
 mod spec;
 mod status;

@@ -35,7 +35,7 @@ const ROBOT_ANNOTATION: &str = "roadstead.dev/robot";
 const DELETION_ATTEMPTS: u32 = 120;
 
 /// Two namespaces of one team can have preloads of the same name.
-fn robot_name(admin_client: &AdminClient, object: &RegistryPreload) -> String {
+pub fn robot_name(admin_client: &AdminClient, object: &RegistryPreload) -> String {
     if admin_client.team().is_none() {
         return format!("roadstead-preload-{}", object.name_any());
     }

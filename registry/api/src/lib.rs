@@ -34,6 +34,7 @@ mod pattern_fields;
 pub mod patterns;
 pub mod people;
 pub mod policies;
+pub mod preloads;
 pub mod preview;
 pub mod quotas;
 pub mod releases;
@@ -76,6 +77,7 @@ pub type AllEndpoints = endpoint::list![
     overview::Endpoints,
     people::Endpoints,
     policies::Endpoints,
+    preloads::Endpoints,
     preview::Endpoints,
     releases::Endpoints,
     replications::Endpoints,

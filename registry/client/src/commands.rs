@@ -18,6 +18,7 @@ mod mirrors;
 mod notes;
 mod overview;
 mod policies;
+mod preloads;
 mod quotas;
 mod replications;
 mod retention;
@@ -141,6 +142,8 @@ enum ClientCommand {
     Events(events::EventsArgs),
     /// Show which workloads run an image, and when it was pulled.
     Uses(uses::UsesArgs),
+    /// Show whether Kubernetes nodes have preloaded an image, or wait for that. It fails unless they have.
+    Preloads(preloads::PreloadsArgs),
     /// Show the vulnerabilities of an image. It fails unless the image is scanned completely.
     Vulnerabilities(scans::VulnerabilitiesArgs),
     /// Show which images have an advisory or a package, and which workloads run them.
@@ -266,6 +269,7 @@ fn dispatch(verb: ClientCommand, server: &ServerCommands) -> Result<(), Failure>
         ClientCommand::Undo(arguments) => images::undo::run(arguments),
         ClientCommand::Events(arguments) => events::run(arguments),
         ClientCommand::Uses(arguments) => uses::run(arguments),
+        ClientCommand::Preloads(arguments) => preloads::run(&arguments),
         ClientCommand::Vulnerabilities(arguments) => scans::vulnerabilities(&arguments),
         ClientCommand::Affected(arguments) => scans::affected(&arguments),
         ClientCommand::Sbom(arguments) => scans::sbom(&arguments),

@@ -22,6 +22,7 @@ mod maintenance;
 pub mod mirror;
 pub mod notes;
 mod permission;
+pub mod preload;
 pub mod query;
 pub mod refusal;
 pub mod replication;

@@ -5,6 +5,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::delivery::RecordDeliveries;
+use crate::preload::PreloadReport;
 use crate::retention::{ApplyRetention, ExceededLimit};
 use crate::statistics::PullCount;
 use crate::webhook::StoredSecrets;
@@ -40,6 +41,11 @@ pub enum WorkerCommand {
         name: String,
         revision: u64,
         secrets: StoredSecrets,
+    },
+    /// Replaces the report of the preload that has this robot.
+    ReportPreload {
+        robot: String,
+        report: PreloadReport,
     },
 }
 

@@ -8,7 +8,10 @@ use crate::ConfigArgs;
 /// The headings of the commands, with their names.
 const GROUPS: [(&str, &str); 7] = [
     ("Login commands", "login logout whoami"),
-    ("Image commands", "search repository tag image du pulls uses events note promote release undo export import"),
+    (
+        "Image commands",
+        "search repository tag image du pulls uses preloads events note promote release undo export import",
+    ),
     ("Security commands", "vulnerabilities affected sbom scan check gate exception"),
     ("Access commands", "team user robot group token session person policy issuer limit audit refusals"),
     ("Automation commands", "retention webhook mirror replication quota"),
@@ -37,6 +40,7 @@ du --free-space
 pulls payments
 pulls 'payments/api:*' --days 7
 uses team/app:1.4
+preloads team/app:1.4 --wait
 events --repository 'team/**' --follow
 promote build/app:7f3c prod/app:stable
 undo 8123

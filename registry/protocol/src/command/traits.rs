@@ -395,6 +395,9 @@ fn of_worker(command: &WorkerCommand) -> Traits {
         WorkerCommand::EncryptWebhook { secrets, .. } => {
             row("encrypt_webhook", DRAFT_LEVEL, Index).with_content(secrets.bytes.len())
         }
+        WorkerCommand::ReportPreload { report, .. } => {
+            row("report_preload", DRAFT_LEVEL, Registry).with_content(512 * report.images.len())
+        }
         WorkerCommand::AddCacheTraffic(_) => row("add_cache_traffic", RELEASE_0_3_LEVEL, Registry),
         WorkerCommand::AddPullCounts(counts) => {
             row("add_pull_counts", RELEASE_0_3_LEVEL, Registry).with_content(512 * counts.len()).adding_data()

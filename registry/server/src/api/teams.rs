@@ -84,6 +84,7 @@ pub(super) fn is_for_namespaces(operation: &Operation) -> bool {
         Put<Webhooks>,
         Delete<Webhooks>,
         ResendWebhook,
+        roadstead_api::preloads::ReportPreload,
         releases::Release,
         events::ListEvents,
         browse::ListRepositories,

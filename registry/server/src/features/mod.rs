@@ -20,6 +20,7 @@ pub mod mirrors;
 pub(crate) mod notes;
 pub(crate) mod overview;
 pub(crate) mod policies;
+mod preloads;
 pub(crate) mod quotas;
 pub mod replications;
 pub(crate) mod retention;

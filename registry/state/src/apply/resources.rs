@@ -2,7 +2,7 @@
 
 use crate::command_error::{CommandError, invalid};
 use crate::entry::Entry;
-use crate::features::access::team_objects;
+use crate::features::access::{accounts, team_objects};
 use crate::features::{cache_traffic, gates, notes, replications, retention, statistics, stored, uses, webhooks};
 use crate::operations;
 use crate::tables::{Transaction, encode};
@@ -68,6 +68,7 @@ pub(super) fn apply(
         WorkerCommand::EncryptWebhook { name, revision, secrets } => {
             webhooks::encrypt(transaction, name, *revision, secrets)
         }
+        WorkerCommand::ReportPreload { robot, report } => accounts::report_preload(transaction, robot, report),
         WorkerCommand::AddCacheTraffic(traffic) => cache_traffic::add(transaction, entry.time, *traffic),
         WorkerCommand::AddPullCounts(counts) => statistics::add_pulls(transaction, entry.time, counts),
     }

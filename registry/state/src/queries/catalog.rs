@@ -10,8 +10,8 @@ use roadstead_protocol::rpc::messages::{EncodedQuery, Fault};
 use roadstead_protocol::rpc::server::{decode_call, encode_answer};
 use roadstead_protocol::scan::queries as scan;
 use roadstead_protocol::{
-    browse, changes, delivery, followed, gate, image_list, mirror, notes, query, replication, resource, retention,
-    space, statistics, uses, webhook, worker,
+    browse, changes, delivery, followed, gate, image_list, mirror, notes, preload, query, replication, resource,
+    retention, space, statistics, uses, webhook, worker,
 };
 
 macro_rules! queries {
@@ -70,6 +70,7 @@ queries! {
         image_list::ListImages,
         image_list::PlanDeletion,
         notes::GetNotes,
+        preload::ListPreloads,
         query::FindParts,
         query::GetBlob,
         query::GetManifest,

@@ -17,6 +17,7 @@ mod image_summary;
 mod maintenance;
 mod mirrors;
 mod notes;
+mod preloads;
 mod promotions;
 pub mod query;
 mod replications;

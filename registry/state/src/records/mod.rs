@@ -20,6 +20,7 @@ pub(crate) mod manifests;
 pub(crate) mod mirrors;
 pub(crate) mod notes;
 pub mod objects;
+pub(crate) mod preloads;
 pub(crate) mod pulls;
 pub(crate) mod queue;
 pub(crate) mod quotas;

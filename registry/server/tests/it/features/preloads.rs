@@ -88,3 +88,44 @@ async fn the_name_for_preloads_needs_a_login_even_in_a_public_repository() {
     let refused = root.request("POST", "/v2/team/app__roadstead-preload/blobs/uploads/").send().await.expect(403);
     assert_has(&refused.json().to_string(), &["reserved for preloads"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn ci_waits_with_its_token_until_each_preload_of_its_image_is_done() {
+    let server = start(&[]).await;
+    let root = administrator(&server);
+    let digest = root.push_image("shop/app", "v1", "one").await;
+    root.push_image("shop/app", "test", "two").await;
+    let token = |words: &str| json(&server, &format!("robot create {words}"))["token"].as_str().unwrap().to_owned();
+    let (ci, stranger) = (token("ci --allow shop/**=push"), token("nodes --allow shop/**=pull"));
+    token("elsewhere --allow bank/**=pull");
+
+    let report = |done: bool| {
+        let progress = json!({ "done": done, "desiredNodes": 2, "preloadedNodes": if done { 2 } else { 1 } });
+        json!({ "tags": ["v*"], "images": { format!("shop/app@{digest}"): progress } })
+    };
+    let url = server.url().to_owned();
+    let ask = move |words: &str| {
+        let words: Vec<_> = ["preloads", "--url", &url].into_iter().chain(words.split(' ')).collect();
+        crate::support::cli::run(&words, b"", &[("ROADSTEAD_TOKEN", &ci)])
+    };
+    for robot in ["nodes", "elsewhere"] {
+        api(&root, "PUT", &format!("preloads/{robot}"), &report(false)).await.expect(204);
+    }
+    api(&server.client().as_user("nodes", &stranger), "PUT", "preloads/nodes", &report(true)).await.expect(403);
+
+    for (words, expected) in [
+        ("shop/app:v1", "1 of 2"),
+        ("shop/app:v1 --wait --timeout 1s", "in time"),
+        ("shop/app:test --wait", "no preload takes"),
+    ] {
+        let output = ask(words);
+        assert_eq!(output.code, Some(1), "{}", output.text);
+        assert_has(&output.text, &[expected]);
+    }
+
+    let waiting = tokio::task::spawn_blocking(move || ask("shop/app:v1 --wait"));
+    api(&root, "PUT", "preloads/nodes", &report(true)).await.expect(204);
+    let output = waiting.await.unwrap();
+    assert_eq!(output.code, Some(0), "{}", output.text);
+    assert!(output.text.contains("2 of 2") && !output.text.contains("elsewhere"), "{}", output.text);
+}

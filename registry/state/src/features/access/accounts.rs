@@ -7,7 +7,7 @@ use crate::entry::Entry;
 use crate::features::access::{limits, team_objects};
 use crate::records::access::accounts::{self, Account};
 use crate::records::access::{counters, tokens};
-use crate::records::settings;
+use crate::records::{preloads, settings};
 use crate::tables::{Records, RecordsError, Table, Transaction, decode, go_on_if, try_scan_prefix};
 use roadstead_protocol::access::groups::Groups;
 use roadstead_protocol::access::messages::{AccountExpiry, AccountKind, PutAccount};
@@ -16,6 +16,7 @@ use roadstead_protocol::access::secret::PasswordHash;
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::preload::PreloadReport;
 use roadstead_types::time::Time;
 
 /// The most accounts, and the most grants of each.
@@ -174,6 +175,7 @@ pub fn delete(transaction: &mut Transaction<'_>, name: &str) -> Result<Outcome, 
     for id in &account.tokens {
         tokens::remove(transaction, id);
     }
+    preloads::remove(transaction, name)?;
     Ok(Outcome::Done)
 }
 
@@ -270,5 +272,16 @@ pub fn offer_first(transaction: &mut Transaction<'_>, hash: &Bytes, expires: Tim
     }
     access.first = Some((hash.clone(), expires));
     counters::save(transaction, &access);
+    Ok(Outcome::Done)
+}
+
+/// Stores the report of a preload. It ends with its robot.
+pub fn report_preload(
+    transaction: &mut Transaction<'_>,
+    robot: &str,
+    report: &PreloadReport,
+) -> Result<Outcome, CommandError> {
+    accounts::get(transaction, robot)?.ok_or_else(|| Refusal::AccountUnknown { name: robot.to_owned() })?;
+    preloads::save(transaction, robot, report);
     Ok(Outcome::Done)
 }

@@ -24,6 +24,7 @@ use roadstead_protocol::browse::{GetImage, ListTagDetails};
 use roadstead_protocol::changes::{ListDeleted, ListTagsAt};
 use roadstead_protocol::image_list::{ListImages, PlanDeletion};
 use roadstead_protocol::notes::GetNotes;
+use roadstead_protocol::preload::ListPreloads;
 use roadstead_protocol::query::{FindParts, GetBlob, GetManifest, GetUpload, ListReferrers, ListTags, TagHistory};
 use roadstead_protocol::replication::{GetCopies, GetExpiry};
 use roadstead_protocol::space::{FindUnused, ListUnreferenced};
@@ -221,6 +222,7 @@ repository_query!(FindParts, "asked_find_parts", Push);
 repository_query!(GetNotes, "asked_get_notes", Pull);
 repository_query!(GetCopies, "asked_get_copies", Pull);
 repository_query!(GetExpiry, "asked_get_expiry", Pull);
+repository_query!(ListPreloads, "asked_list_preloads", Pull);
 repository_query!(GetImage, "asked_get_image", Pull);
 repository_query!(roadstead_protocol::scan::queries::GetScans, "asked_get_scans", Pull);
 
