@@ -61,6 +61,7 @@ pub enum FindingKind {
     FullQuota,
     WaitingRetention,
     ExpiringRobot,
+    StoppedInTeam,
     WithoutTeam,
     NoImage,
     NoBackup,
@@ -89,7 +90,7 @@ pub fn describe(Finding { kind, name, critical, .. }: &Finding) -> (Translated, 
         FindingKind::FailingWebhook => ("A webhook fails", "Webhook 傳送失敗", "/-/webhooks/{}"),
         FindingKind::FailingMirror => ("The upstream of a mirror fails", "鏡像站的上游無法使用", "/-/mirrors/{}"),
         FindingKind::IncompleteReplication => {
-            ("A replication is incomplete or lags", "複寫不完整或落後", "/-/replications/{}")
+            ("A replication lacks something or lags", "複寫有所缺漏或落後", "/-/replications/{}")
         }
         FindingKind::Scanning => ("Scans need attention", "掃描需要處理", "/-/security#coverage"),
         FindingKind::FullQuota => ("A quota is nearly or fully used", "配額即將或已經用完", "/-/quotas"),
@@ -98,6 +99,9 @@ pub fn describe(Finding { kind, name, critical, .. }: &Finding) -> (Translated, 
         }
         FindingKind::ExpiringRobot => {
             ("A robot or its last token expires", "機器人帳號或其最後的權杖到期", "/-/robots/{}")
+        }
+        FindingKind::StoppedInTeam => {
+            ("An object of a team has stopped with its author", "團隊的物件已隨其作者停止", "/-/teams/{}")
         }
         FindingKind::WithoutTeam => ("Images were left without a team", "有映像檔已不屬於任何團隊", "/-/teams"),
         FindingKind::NoImage => ("There is no image", "尚無映像檔", "/"),

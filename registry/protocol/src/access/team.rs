@@ -6,10 +6,13 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use super::delegation::{ObjectKind, ObjectName};
 use super::quota::QuotaPattern;
 use crate::permission::pattern::Pattern;
 use crate::permission::policy::{Policy, Role, Rule, SubjectPattern, Verbs};
 use crate::retention::Retention;
+use roadstead_types::message;
+use roadstead_types::message::Message;
 use roadstead_types::repository_name::RepositoryName;
 
 /// The plural in paths of the API, and in the records of Kubernetes objects.
@@ -124,6 +127,40 @@ pub struct TeamView {
     pub managed_by: Option<String>,
     /// The bytes and the tags that count for its quota. `None` without a quota, and while they are counted.
     pub usage: Option<(u64, u64)>,
+}
+
+/// Lists the objects of one team or of all that have stopped, because a person behind them no longer administers anything in the team.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct ListStoppedInTeams {
+    pub team: Option<String>,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StoppedObject {
+    pub team: String,
+    pub object: ObjectName,
+    /// The subject of that person.
+    pub author: String,
+}
+
+impl StoppedObject {
+    /// Says what has stopped, and what a successor does.
+    pub fn advice(&self) -> Message {
+        let Self { object, author, .. } = self.clone();
+        let name = object.name;
+        if object.kind == ObjectKind::Robot {
+            return message!(
+                "the robot {name} has stopped, since {author} has left and may know its tokens; set its permissions again, and run \
+                 `roadstead robot rotate {name}`",
+                "{author} 已離開且可能知道機器人帳號 {name} 的權杖，因此該帳號已停止；請重新設定其權限，並執行 `roadstead robot rotate {name}`"
+            );
+        }
+        message!(
+            "the {kind} {name} has stopped, since {author} has left; check it, and apply it again",
+            "{author} 已離開，因此 {kind} {name} 已停止；請檢查後重新套用",
+            kind = object.kind.into_str()
+        )
+    }
 }
 
 /// Lists the repositories that a team has given up, and that neither a team nor a policy of their own has taken since.

@@ -188,6 +188,7 @@ queries! {
         statistics::GetStatistics,
         statistics::PlanPermanentDeletion,
         team::ListLeftByTeams,
+        team::ListStoppedInTeams,
         team::ListTeams,
         uses::ListClusters,
         uses::ListUsedImages,

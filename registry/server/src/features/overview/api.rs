@@ -118,6 +118,8 @@ impl Handler for GetOverview {
         findings.extend(try_join_all(checks).await?.into_iter().flatten());
         findings.extend(expiring_robots(context).await?);
         findings.extend(teams::api::left_by_teams(context).await?.iter().map(without_team));
+        let stopped = teams::api::stopped(context, None).await?;
+        findings.extend(stopped.iter().map(|stopped| finding(Kind::StoppedInTeam, &stopped.team, stopped.advice())));
 
         findings.sort();
         // They are more urgent than the rest of their kind.

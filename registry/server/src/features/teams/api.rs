@@ -1,7 +1,5 @@
 //! API operations on teams.
 
-use std::collections::BTreeSet;
-
 use crate::api::{ApiContext, ApiResult, ResourceHandler, refuse_problems};
 use crate::features::policies;
 use roadstead_api::endpoint::Permission;
@@ -9,8 +7,9 @@ use roadstead_api::retention::doubts;
 use roadstead_api::teams::{NamedTeam, TeamBody, Teams};
 use roadstead_core::api_error::{bad_request, permission_denied};
 use roadstead_protocol::access::messages::{AccessChange, ListIssuers};
-use roadstead_protocol::access::policy::Role;
-use roadstead_protocol::access::team::{LeftByTeam, ListLeftByTeams, Team, TeamView};
+use roadstead_protocol::access::team::{
+    LeftByTeam, ListLeftByTeams, ListStoppedInTeams, StoppedObject, Team, TeamView,
+};
 use roadstead_protocol::access::unknown_names::{assigned_groups, subject_problem};
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::retention::Mode;
@@ -29,7 +28,8 @@ impl ResourceHandler for Teams {
     }
 
     async fn find(context: ApiContext<'_>, name: &str) -> ApiResult<NamedTeam> {
-        shown(context, Some(name)).await?.pop().map(NamedTeam::from).ok_or_else(|| Self::unknown(name))
+        let view = shown(context, Some(name)).await?.pop().ok_or_else(|| Self::unknown(name))?;
+        Ok(NamedTeam { warnings: advice_on_stopped(context, name).await?, ..view.into() })
     }
 
     async fn store(context: ApiContext<'_>, name: &str, body: TeamBody) -> ApiResult<NamedTeam> {
@@ -41,9 +41,10 @@ impl ResourceHandler for Teams {
             context.check_deletion()?;
         }
         let mut warnings = check_members(context, name, &team).await?;
-        warnings.extend(context.teams(Some(name)).await?.pop().and_then(|before| succession(&before.team, &team)));
 
         context.change(AccessChange::PutTeam { name: name.to_owned(), team: Box::new(team) }).await?;
+        warnings.extend(advice_on_stopped(context, name).await?);
+
         // The caller may just have left the team.
         let stored = context.teams(Some(name)).await?.pop().ok_or_else(|| Self::unknown(name))?;
         Ok(NamedTeam { warnings, ..stored.into() })
@@ -70,21 +71,16 @@ async fn check_bounds(context: ApiContext<'_>, name: &str, team: &Team) -> ApiRe
     )))
 }
 
-/// What a change means for the objects of those who no longer administer a team. They may know its tokens, so those stop with them.
-fn succession(before: &Team, after: &Team) -> Option<String> {
-    let admins = |team: &Team| -> BTreeSet<String> {
-        let admins = team.members.iter().filter(|members| members.role == Role::Admin);
-        admins.flat_map(|members| &members.subjects).map(|subject| subject.as_str().to_owned()).collect()
-    };
-    let former: Vec<_> = admins(before).difference(&admins(after)).cloned().collect();
+/// The objects that have stopped with a former administrator, of one team or of all.
+pub async fn stopped(context: ApiContext<'_>, team: Option<&str>) -> ApiResult<Vec<StoppedObject>> {
+    if context.level().await? < DRAFT_LEVEL {
+        return Ok(Vec::new());
+    }
+    Ok(context.index.query(ListStoppedInTeams { team: team.map(str::to_owned) }).await?)
+}
 
-    (!former.is_empty()).then(|| {
-        format!(
-            "the robots, webhooks and retention policies of {} stop with that role; a successor applies them again, and runs \
-             `roadstead robot rotate`",
-            former.join(", ")
-        )
-    })
+async fn advice_on_stopped(context: ApiContext<'_>, team: &str) -> ApiResult<Vec<String>> {
+    Ok(stopped(context, Some(team)).await?.iter().map(|stopped| stopped.advice().into()).collect())
 }
 
 /// Refuses members that cannot exist. Returns warnings about likely mistakes in the team.

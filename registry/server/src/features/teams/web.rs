@@ -27,6 +27,8 @@ struct TeamPage {
     repositories: Vec<(String, String)>,
     usage: Option<(String, TeamUsage)>,
     managed_by: Option<String>,
+    /// About the objects that have stopped.
+    warnings: Vec<String>,
     sections: Vec<Section>,
     /// The HTML of the form, or else the document for one who cannot change it here.
     editor: Option<String>,
@@ -91,7 +93,7 @@ impl ResourcePages for Teams {
     async fn object_page(context: &PageContext, named: NamedTeam) -> PageResult {
         let frame = Frame::new(context);
         let sections = sections(context, &named).await?;
-        let NamedTeam { name, definition, managed_by, usage, .. } = named;
+        let NamedTeam { name, definition, managed_by, usage, warnings } = named;
 
         let address = |pattern: &String| match pattern.strip_suffix("/**") {
             Some(prefix) => format!("/-/team/{prefix}"),
@@ -108,6 +110,7 @@ impl ResourcePages for Teams {
             frame,
             name,
             managed_by,
+            warnings,
             sections,
         })
     }

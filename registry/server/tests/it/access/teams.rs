@@ -58,9 +58,29 @@ async fn an_administrator_of_a_team_changes_its_members_and_is_told_who_changes_
     let refused = api(&team.carol, "PUT", "teams/shop", &shop).await.expect(403).json().to_string();
     assert!(refused.contains("only a registry administrator"), "{refused}");
     api(&team.carol, "DELETE", "teams/shop", &Value::Null).await.expect(403);
+}
+
+#[tokio::test]
+async fn a_robot_that_stops_with_its_author_is_named_until_a_successor_has_taken_it_over() {
+    let team = start().await;
+    robot_ci(&team, &team.carol, "shop").await;
+    let is_named = async || {
+        let shown = api(&team.bob, "GET", "teams/shop", &Value::Null).await.expect(200).json().to_string();
+        let overview = api(&team.root, "GET", "overview", &Value::Null).await.expect(200).json().to_string();
+        [shown, overview].map(|text| text.contains("the robot shop+ci has stopped, since user:carol has left"))
+    };
 
     let handed_over = api(&team.carol, "PUT", "teams/shop", &administered_by("bob")).await.expect(200).json();
-    assert!(handed_over["warnings"].to_string().contains("user:carol stop with that role"), "{handed_over}");
+    assert!(handed_over["warnings"].to_string().contains("shop+ci has stopped"), "{handed_over}");
+    assert_eq!(is_named().await, [true, true]);
+
+    let grants = json!({ "grants": [{ "repositories": "shop/**", "role": "push" }] });
+    api(&team.bob, "PATCH", "robots/shop+ci", &grants).await.expect(200);
+    assert_eq!(is_named().await, [true, true], "its token is still that of the former administrator");
+
+    let token = api(&team.bob, "POST", "robots/shop+ci/tokens", &json!({})).await.expect(201).json();
+    team.registry.as_user("shop+ci", token["token"].as_str().unwrap()).push_image("shop/app", "v1", "one").await;
+    assert_eq!(is_named().await, [false, false]);
 }
 
 #[tokio::test]

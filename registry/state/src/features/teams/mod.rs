@@ -9,14 +9,16 @@ use crate::features::{quotas, retention};
 use crate::records;
 use crate::records::access::authors::Authorship;
 use crate::records::access::issuers;
+use crate::records::followed;
 use crate::records::teams::{self, TeamRecord};
-use crate::tables::{Records, Table, Transaction, encode};
+use crate::tables::{Records, RecordsError, Table, Transaction, encode};
 use roadstead_protocol::access::delegation::{ObjectKind, ObjectName};
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::quota::Quota;
 use roadstead_protocol::access::team::{self, Team, TeamQuota};
 use roadstead_protocol::access::unknown_names::is_team_name;
 use roadstead_protocol::command::{Outcome, Refusal};
+use roadstead_protocol::followed::{Key, Kind};
 
 const MAX_TEAMS: usize = 1000;
 const MAX_TEAM_BYTES: usize = 64 << 10;
@@ -97,11 +99,21 @@ fn check_among_others(records: &dyn Records, name: &str, team: &Team) -> Result<
 
     for (other, record) in others {
         let is_wanted = |taken: &&Pattern| team.repositories.iter().any(|own| own.overlaps(taken));
-        if let Some(taken) = record.team.repositories.iter().find(is_wanted) {
+        // At the source of a second site, two teams can have exchanged their repositories.
+        if let Some(taken) = record.team.repositories.iter().find(is_wanted)
+            && !(awaits_change(records, name)? && awaits_change(records, &other)?)
+        {
             return Err(invalid(format!("the team {other} has {taken} already; choose other repositories")));
         }
     }
     Ok(())
+}
+
+/// Whether a followed team is not yet as at its source.
+fn awaits_change(records: &dyn Records, name: &str) -> Result<bool, RecordsError> {
+    let key = Key(Kind::Team, name.to_owned());
+    Ok(followed::is_followed(records, &key)?
+        && followed::get(records, &key)?.is_some_and(|found| found.conflict.is_some()))
 }
 
 /// Takes all but the `kept` repositories from a team and its objects.
