@@ -13,7 +13,7 @@ use std::path::{Path, PathBuf};
 
 use crate::kubernetes::{KubernetesRegistry, PodDialer};
 use crate::{ConfigArgs, Failure, peers};
-use roadstead_config::Config;
+use roadstead_config::{Config, Role};
 use roadstead_protocol::failure::FailureReason;
 use roadstead_protocol::rpc::client::{CallError, Peer};
 use roadstead_protocol::rpc::dial::{Dialer, UnixSocketDialer, resolve_nodes};
@@ -93,7 +93,16 @@ impl AdminClient {
         Ok(Self::of(dialer, names))
     }
 
-    pub(crate) async fn in_kubernetes(registry: &KubernetesRegistry) -> anyhow::Result<Self> {
+    /// Like [`Self::new`]. With the configuration of an index node, it asks only that node: its certificate allows no administration.
+    pub async fn preferring_socket(config: &Config) -> anyhow::Result<Self> {
+        if config.server.role != Role::Index {
+            return Self::new(config).await;
+        }
+        Ok(Self::of(Arc::new(UnixSocketDialer(socket_path(&config.server.data))), vec!["self".into()]))
+    }
+
+    /// [`Self::names`] begins with the leader.
+    pub async fn in_kubernetes(registry: &KubernetesRegistry) -> anyhow::Result<Self> {
         let pods = registry.index_pods().await?;
         let mut admin = Self { has_tunnels: true, ..Self::of(Arc::new(PodDialer(registry.clone())), pods) };
 

@@ -5,6 +5,7 @@ pub mod files;
 pub(crate) mod login;
 pub(crate) mod remote;
 pub(crate) mod secrets;
+mod transfers;
 
 use std::error::Error;
 use std::net::IpAddr;

@@ -59,6 +59,14 @@ impl KubernetesRegistry {
         output(command).await.with_context(|| format!("could not read the Registry {}", self.name))
     }
 
+    /// The certificates that the operator publishes for clients, if it has issued that of the Registry.
+    pub(crate) async fn ca(&self) -> anyhow::Result<Option<String>> {
+        let object = format!("configmap/{}-ca", self.name);
+        let command = self.kubectl(&["get", &object, "--ignore-not-found", "-o", r"jsonpath={.data.ca\.crt}"]);
+        let ca = output(command).await.with_context(|| format!("could not read {object}; give the CA with --ca"))?;
+        Ok(Some(ca).filter(|ca| !ca.is_empty()))
+    }
+
     /// Runs `roadstead` in a Pod, with the output of this process. Returns whether that has succeeded.
     pub async fn run_in(&self, target: &str, arguments: &[&str]) -> anyhow::Result<bool> {
         Ok(self.exec(target, arguments).stdin(Stdio::null()).status().await.context(NO_KUBECTL)?.success())
@@ -100,14 +108,19 @@ async fn output(mut command: Command) -> anyhow::Result<String> {
     Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }
 
-/// Connects to the Pod whose name an address begins with.
+/// The Pod whose name the address of an index node begins with.
+pub fn pod_of(address: &str) -> String {
+    format!("pod/{}", address.split(['.', ':']).next().unwrap_or(address))
+}
+
+/// Connects to the Pod of an address.
 #[derive(Debug)]
 pub(crate) struct PodDialer(pub KubernetesRegistry);
 
 #[async_trait]
 impl Dialer for PodDialer {
     async fn dial(&self, address: &str) -> io::Result<Box<dyn PeerStream>> {
-        let pod = format!("pod/{}", address.split(['.', ':']).next().unwrap_or(address));
+        let pod = pod_of(address);
         // kubectl ends when its input is closed.
         let mut tunnel = self.0.exec(&pod, &TUNNEL);
         let mut child = tunnel.stdin(Stdio::piped()).stdout(Stdio::piped()).stderr(Stdio::null()).spawn()?;

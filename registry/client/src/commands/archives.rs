@@ -37,6 +37,7 @@ pub(crate) use export::{ExportArgs, run as export};
 use folder::Folder;
 use image_names::Destination;
 use roadstead_protocol::access::pattern::{Pattern, matches_any};
+use roadstead_protocol::access::policy::Role;
 use roadstead_protocol::copy_error::{CopyError, CopyResult};
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest::{self, ManifestError, OCI_IMAGE, OCI_INDEX};
@@ -89,9 +90,9 @@ pub(crate) fn import(arguments: &ImportArgs) -> Result<(), Failure> {
     let folders = Folder::open_all(&arguments.directories)?;
     if let Some(export) = volumes::Export::open(&folders)? {
         arguments.refuse_tag()?;
-        return arguments
-            .api
-            .run(|client| async move { Box::pin(import_export::run(arguments, &export, &client)).await });
+        return arguments.api.run_transfer(Role::Admin, |client| async move {
+            Box::pin(import_export::run(arguments, &export, &client)).await
+        });
     }
 
     match folders.as_slice() {

@@ -27,6 +27,7 @@ pub(super) use plan::foreign_layer;
 use plan::{Manifests, plan};
 use roadstead_config::input::quantities::parse_bytes;
 use roadstead_protocol::access::pattern::{Pattern, matches_any};
+use roadstead_protocol::access::policy::Role;
 use roadstead_types::digest::Digest;
 use roadstead_types::display::display_size;
 use roadstead_types::manifest::OCI_INDEX;
@@ -97,7 +98,7 @@ pub(crate) fn run(arguments: &ExportArgs) -> Result<(), Failure> {
         return Err(anyhow!("{} is not empty; name a new directory", directory.display()).into());
     }
 
-    api.run(|client| async move {
+    api.run_transfer(Role::Pull, |client| async move {
         let exported = Box::pin(export(arguments, since, &client)).await;
         let exported = exported.with_context(|| format!("could not export to {}", directory.display()))?;
 

@@ -8,6 +8,7 @@ use super::image_names::Naming;
 use super::import_repository::{Importer, Wanted};
 use super::{ImportArgs, begin_report, conflicts};
 use crate::Failure;
+use roadstead_protocol::access::policy::Role;
 
 pub fn run(arguments: &ImportArgs, folder: &Folder) -> Result<(), Failure> {
     let is_one_image = arguments.into.as_ref().is_some_and(|into| into.tag.is_some());
@@ -37,7 +38,7 @@ pub fn run(arguments: &ImportArgs, folder: &Folder) -> Result<(), Failure> {
         }
     }
 
-    arguments.api.run(|client| async move {
+    arguments.api.run_transfer(Role::Admin, |client| async move {
         let importer = Importer::new(&client, &tally, arguments.overwrite)?;
         let repositories = plan.into_iter().map(|(name, wanted)| (name, &layout, Ok(wanted)));
         importer.all(repositories).await?;

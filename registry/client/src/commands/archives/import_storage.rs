@@ -9,6 +9,7 @@ use super::layer_check::{Effort, LayerCheck};
 use super::storage::{Storage, StoredRepository};
 use super::{ImportArgs, begin_report};
 use crate::Failure;
+use roadstead_protocol::access::policy::Role;
 use roadstead_protocol::copy_error::CopyResult;
 use roadstead_upstream::copy::tally::Tally;
 
@@ -39,7 +40,7 @@ pub fn run(arguments: &ImportArgs, directory: &Path) -> Result<(), Failure> {
     }
 
     names.retain(|name| arguments.selects(name));
-    arguments.api.run(|client| async move {
+    arguments.api.run_transfer(Role::Admin, |client| async move {
         let repositories = names.iter().map(|name| {
             let local = arguments.local_name(name);
             let source = Box::new(storage.repository(name));

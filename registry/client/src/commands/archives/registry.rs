@@ -52,7 +52,7 @@ pub struct RemoteRepository<'u> {
 impl<'r> Registry<'r> {
     pub fn new(client: &'r ApiClient) -> anyhow::Result<Self> {
         let ApiClient::Http(remote) = client else {
-            bail!("this command pulls and pushes as a client does; name the registry with --url")
+            bail!("this command pulls and pushes as a client does; name the registry with --url or --kubernetes")
         };
         Ok(Self { remote, limits: Limits::new(None), places: Cache::new(REMEMBERED_BLOBS), sent: Arc::default() })
     }

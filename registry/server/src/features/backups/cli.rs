@@ -11,7 +11,7 @@ use serde_json::json;
 
 use roadstead_client::admin::{AdminArgs, AdminClient};
 use roadstead_client::api::print_json;
-use roadstead_client::kubernetes::KubernetesRegistry;
+use roadstead_client::kubernetes::{KubernetesRegistry, pod_of};
 use roadstead_client::times::parse_duration;
 use roadstead_client::{Failure, block_on};
 use roadstead_config::{Config, StorageKind};
@@ -108,7 +108,7 @@ pub(crate) fn run(verb: BackupCommand) -> Result<(), Failure> {
     })
 }
 
-/// Only the Pods of a Registry can read its store.
+/// Only the Pods of a Registry can read its store, and only the leader knows which backups are retained.
 async fn run_in_pod(
     registry: &KubernetesRegistry,
     verb: &str,
@@ -120,8 +120,8 @@ async fn run_in_pod(
     let arguments =
         [Some("backup"), Some(verb), as_json.then_some("--json"), cluster.as_deref(), Some("--"), name.as_deref()];
 
-    let pods = registry.index_pods().await?;
-    let is_done = registry.run_in(&pods[0], &arguments.into_iter().flatten().collect::<Vec<_>>()).await?;
+    let leader = pod_of(&AdminClient::in_kubernetes(registry).await?.names[0]);
+    let is_done = registry.run_in(&leader, &arguments.into_iter().flatten().collect::<Vec<_>>()).await?;
     if is_done { Ok(()) } else { Err(Failure::AlreadyReported) }
 }
 
@@ -210,7 +210,7 @@ async fn list(config: &Config, cluster: Option<String>, as_json: bool) -> anyhow
     let (store, cluster) = open_store(config, cluster, "--cluster").await?;
     // Only the index knows how long backups are retained, and it need not run. It is asked first, so the store has had each complete one.
     let pins = tokio::time::timeout(BACKUP_RETENTION_TIMEOUT, async {
-        AdminClient::new(config).await?.call_leader::<_, Vec<PinnedBackup>>(BACKUP_LIST_PATH, &()).await
+        AdminClient::preferring_socket(config).await?.call_leader::<_, Vec<PinnedBackup>>(BACKUP_LIST_PATH, &()).await
     });
     let pins = pins.await.ok().and_then(Result::ok);
     let backups = list_backups(store.as_ref(), &cluster).await?;
@@ -339,7 +339,8 @@ async fn verify(config: &Config, name: Option<String>, cluster: Option<String>, 
 
 /// Makes the registry mark its lost blobs. Until then it confirms them to clients, which then do not upload them.
 async fn report_loss(config: &Config) {
-    let call = async { AdminClient::new(config).await?.call_leader::<_, bool>(MARK_LOST_PATH, &()).await };
+    let call =
+        async { AdminClient::preferring_socket(config).await?.call_leader::<_, bool>(MARK_LOST_PATH, &()).await };
     let answer = tokio::time::timeout(MARK_LOST_TIMEOUT, call).await.context("it does not answer");
     match answer.and_then(|answer| answer) {
         Ok(true) => {}

@@ -4,8 +4,11 @@ use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 use std::process::Output;
 
+use serde_json::Value;
+
+use crate::support::cli::cli;
 use crate::support::cluster::{Cluster, text};
-use crate::support::server::roadstead;
+use crate::support::server::{Options, Server, roadstead};
 
 fn with_kubectl(directory: &Path, script: &str, line: &str) -> Output {
     let kubectl = directory.join("kubectl");
@@ -35,6 +38,7 @@ async fn commands_reach_the_leader_through_kubectl_also_if_the_first_pod_is_down
         ("tag list registry.example.com/a/b", "v1"),
         ("backup now --name first", "made first"),
         ("backup verify first", "first"),
+        ("backup list --json", r#""pinned": true"#),
         ("index status", "index-3"),
     ] {
         let output = with_kubectl(cluster.path(), &script, line);
@@ -49,4 +53,38 @@ fn a_refusal_of_kubernetes_is_shown_with_the_permission_that_is_needed() {
     let output = with_kubectl(directory.path(), script, "user list");
     assert!(!output.status.success());
     assert!(text(&output).contains("pods/exec") && text(&output).contains("is forbidden"), "{}", text(&output));
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_export_and_an_import_get_a_robot_and_the_ca_through_kubectl_and_leave_no_account() {
+    let directory = tempfile::tempdir().unwrap();
+    let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
+    let [certificate, key, export] =
+        ["cert.pem", "key.pem", "export"].map(|name| directory.path().join(name).display().to_string());
+    std::fs::write(&certificate, made.cert.pem()).unwrap();
+    std::fs::write(&key, made.signing_key.serialize_pem()).unwrap();
+    let settings = [&format!("tls.certificate={certificate}"), &format!("tls.key={key}"), "access.anonymous=nothing"];
+    let server = Server::with(Options::set(&settings)).await;
+
+    let token = cli(&server, "robot create ci --allow **=push --json", "").unwrap();
+    let ci = server.client().as_user("ci", serde_json::from_str::<Value>(&token).unwrap()["token"].as_str().unwrap());
+    ci.push_image("a/b", "v1", "one").await;
+    let script = format!(
+        r#"case "$2 $3" in
+            "get pods") echo images-0 ;;
+            "get configmap/images-ca") /bin/cat {certificate} ;;
+            "get "*) printf {} ;;
+            *) shift 9; exec {} "$@" --data {} ;;
+        esac"#,
+        server.address(),
+        env!("CARGO_BIN_EXE_roadstead"),
+        server.data().display()
+    );
+
+    for line in [format!("export {export}"), format!("import {export} --into copy --receipt {export}.json")] {
+        let output = with_kubectl(directory.path(), &script, &line);
+        assert!(output.status.success(), "{line}: {}", text(&output));
+    }
+    ci.get("/v2/copy/a/b/manifests/v1").await.expect(200);
+    assert!(!cli(&server, "robot list", "").unwrap().contains("transfer"));
 }
