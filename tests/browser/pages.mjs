@@ -264,7 +264,7 @@ const pages = [
   "/-/login",
 ];
 if (process.env.IS_LOCAL) {
-  for (const file of ["artifacts", "editors", "security", "space", "states", "tasks", "answers"]) pages.push(...(await import(`./${file}.mjs`)).pages);
+  for (const file of ["artifacts", "editors", "security", "space", "states", "tasks", "answers", "teams"]) pages.push(...(await import(`./${file}.mjs`)).pages);
 } else {
   skip("artifacts, editors, scans and tasks need a registry on this machine");
 }
