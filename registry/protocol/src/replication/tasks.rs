@@ -7,9 +7,9 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Checkpoint, Replication};
-use crate::access::pattern::Pattern;
 use crate::gate::GateRefusal;
 use crate::lease::{Held, Term};
+use crate::permission::pattern::Pattern;
 use crate::query::TagChange;
 use crate::statistics::day_of;
 use roadstead_types::backoff::backoff;
