@@ -18,6 +18,7 @@ use crate::web::{AtField, PageError, PageExtension, PageResult, page};
 use roadstead_api::quotas::{NamedQuota, QuotaBody, Quotas, Share};
 use roadstead_api::resource::Resource;
 use roadstead_api::text::translated;
+use roadstead_protocol::access::team;
 use roadstead_types::display::display_size;
 use roadstead_types::message;
 
@@ -50,6 +51,13 @@ pub struct QuotaRow {
     pub tags: String,
     /// How much of the limit is used, in percent.
     pub percent: Option<u64>,
+}
+
+impl QuotaRow {
+    /// The team in whose document it is changed.
+    fn team(&self) -> Option<&str> {
+        team::of_subject(&self.name)
+    }
 }
 
 #[derive(Template)]
