@@ -180,6 +180,8 @@ await task("replicate, and see that the copy is complete", "/", async ({ press }
   await page.fill("main input[name=name]", "site");
   await page.fill("[name='spec.from.url']", process.env.OTHER_URL);
   await page.fill("[name='spec.repositories']", "site/**");
+  // Definitions need TLS and a whole registry.
+  await page.selectOption("[name='spec.definitions']", { index: 0 });
   await press("form.editor button.main");
   await waitFor("text=the last comparison found nothing missing");
   check(isCopy("site/app:1", "site/app:1") && isCopy("site/app:2", "site/app:2"), "the copy has other images");

@@ -26,7 +26,7 @@ impl ResourceForm for Replications {
         rare("to.url", "URL of the registry to push to", "推送目標 registry 的網址", Text("https://other.example.com")),
         REPOSITORIES.default_text("all repositories", "所有儲存庫"),
         field("deletions", "If the source deletes a tag", "來源刪除標籤時", OneOf(DELETIONS)),
-        rare(
+        field(
             "definitions",
             "Accounts, policies and other definitions of the source",
             "來源的帳號、原則和其他定義",
