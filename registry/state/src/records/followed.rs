@@ -29,6 +29,10 @@ pub struct Source {
     pub replication: String,
     /// Afterwards, the followed objects are ordinary ones.
     pub is_followed: bool,
+    /// The followed accounts have got their ranks.
+    pub has_failed_over: bool,
+    /// It has followed this registry before.
+    pub was_second_site: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]

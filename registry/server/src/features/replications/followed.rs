@@ -248,11 +248,14 @@ impl Pass {
             known.applied = None;
             let sent = sent_items(active.index(), &checkpoint.registry).await?;
             let (changes, is_narrowed) = known.changes(&sent, record.definitions.is_none(), has_caught_up);
-            self.report_deletions(&changes);
+            if self.accepts_source && record.definitions.is_some() {
+                self.report_deletions(&sent, &changes);
+            }
 
             let is_recorded =
                 progress.is_some_and(|progress| (progress.revision, progress.is_narrowed) == (revision, is_narrowed));
             if !changes.is_empty() || !is_recorded {
+                let conflicts = self.accepted_conflicts().await?;
                 let holder = self.holder.clone();
                 self.submit_changes(FollowDefinitions {
                     holder,
@@ -263,6 +266,7 @@ impl Pass {
                     has_more: false,
                 })
                 .await?;
+                self.report_ended(conflicts).await?;
                 record = active.record().await?;
             }
             known.applied = Some(basis);
@@ -273,10 +277,27 @@ impl Pass {
     }
 
     /// To accept a restored source deletes the definitions that only this registry still has.
-    fn report_deletions(&self, changes: &[(Key, Item)]) {
-        for (key, _) in changes.iter().filter(|(_, item)| self.accepts_source && item.definition.is_none()) {
+    fn report_deletions(&self, sent: &Items, changes: &[(Key, Item)]) {
+        let exists = |key| sent.get(key).is_some_and(|earlier: &Item| earlier.definition.is_some());
+        for (key, _) in changes.iter().filter(|(key, item)| item.definition.is_none() && exists(key)) {
             self.tally.conflict(&key.to_string(), "it was deleted here, since the source lacks it");
         }
+    }
+
+    /// The present conflicts, if this pass lets the source win them.
+    async fn accepted_conflicts(&self) -> Result<Vec<Lack>, IndexError> {
+        if !self.accepts_source {
+            return Ok(Vec::new());
+        }
+        self.active.index().query(ListLacks { replication: self.active.name.clone() }).await
+    }
+
+    async fn report_ended(&self, conflicts: Vec<Lack>) -> Result<(), IndexError> {
+        let left = self.accepted_conflicts().await?;
+        for ended in conflicts.iter().filter(|conflict| left.iter().all(|lack| lack.object != conflict.object)) {
+            self.tally.conflict(&ended.object, "it is now as at the source, whatever was changed or revoked here");
+        }
+        Ok(())
     }
 
     async fn submit_changes(&self, mut all: FollowDefinitions) -> CopyResult {

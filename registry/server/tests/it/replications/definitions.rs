@@ -408,3 +408,38 @@ async fn a_second_site_without_definitions_says_so_before_and_at_the_failover() 
     assert_has(&cli(&second, "overview", "").unwrap_or_else(|text| text), &["set `definitions: follow`"]);
     assert_has(&task(&second, "finish --force").unwrap(), &["lacking: accounts, tokens"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn what_an_old_primary_changed_too_late_stays_and_is_named_until_it_is_repeated_or_the_source_is_accepted() {
+    const NEW_PASSWORD: &str = "another long password";
+    let (mut primary, mut second) = sites().await;
+    primary.give("user create demoted --administrator", PASSWORD);
+    primary.give("user create fred", PASSWORD);
+    let site_token = second.follow(&primary).await;
+    second.catch_up(&primary).await;
+    second.run("replication finish old");
+    second.run("replication delete old");
+
+    primary.run("user change demoted --administrator false");
+    primary.give("user password fred", NEW_PASSWORD);
+    primary.give("policy apply hide -", HIDE);
+    let replication = primary.connect(&second, "site", &site_token).await;
+    primary.give("replication apply back -", &replication.to_string());
+    primary.catch_up(&second).await;
+    let named = [
+        "account demoted: it was changed here",
+        "account fred: it was changed here",
+        "policy hide: only this registry",
+    ];
+    assert_has(&primary.run("overview"), &named);
+
+    second.run("user change demoted --disabled");
+    second.give("user password fred", NEW_PASSWORD);
+    primary.catch_up(&second).await;
+    assert_eq!(primary.user("demoted").get("/v2/").await.status, 401, "a conflict stops no revocation");
+    primary.login("fred", NEW_PASSWORD).get("/v2/").await.expect(200);
+    let overview = primary.run("overview");
+    assert!(overview.contains(named[0]) && !overview.contains("fred"), "{overview}");
+
+    assert_has(&primary.run("replication sync back --accept-source"), &["account demoted", "now as at the source"]);
+}

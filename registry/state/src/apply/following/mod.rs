@@ -1,5 +1,6 @@
 //! Applies the definitions that a second site gets from its source, and records what is in conflict with the objects of this registry.
 
+mod changed_here;
 mod dependencies;
 mod objects;
 
@@ -35,14 +36,18 @@ pub(super) fn apply(
     check(entry, &record, follow)?;
 
     let registry = follow.checkpoint.registry.clone();
+    let mut was_second_site = follow.changes.iter().any(|(_, item)| item.received.is_some());
     match followed::source(transaction)? {
         Some(earlier) if earlier.registry != registry => followed::remove_all(transaction)?,
-        Some(earlier) if !earlier.is_followed => resume(transaction)?,
-        _ => {}
+        Some(earlier) if !earlier.is_followed => changed_here::resume(transaction, &earlier)?,
+        earlier => was_second_site |= earlier.is_some_and(|earlier| earlier.was_second_site),
     }
     // A copy that was restored from a backup of the source has its ID, and its objects.
     let is_restored_copy = settings::cluster(transaction)?.is_some_and(|cluster| cluster.id == registry);
-    followed::save_source(transaction, &Source { registry, replication: name.clone(), is_followed: true });
+    followed::save_source(
+        transaction,
+        &Source { registry, replication: name.clone(), is_followed: true, has_failed_over: false, was_second_site },
+    );
 
     for (key, item) in &follow.changes {
         let before = followed::get(transaction, key)?;
@@ -108,15 +113,6 @@ fn check(entry: &Entry<'_>, record: &ReplicationRecord, follow: &FollowDefinitio
     Ok(())
 }
 
-/// Prepares to follow the same source again. Meanwhile, its objects were ordinary ones, and may have been changed.
-fn resume(transaction: &mut Transaction<'_>) -> Result<(), RecordsError> {
-    for earlier in followed::list(transaction, None, usize::MAX)?.into_iter().filter(|earlier| earlier.is_applied) {
-        let base = earlier.item.definition.clone();
-        followed::save(transaction, &Followed { is_applied: false, base, ..earlier }, true)?;
-    }
-    Ok(())
-}
-
 /// Goes through the unsettled records until no further one succeeds. A refused object is rolled back alone. The source wins the conflicts
 /// from before the log position `accepted`.
 fn settle_all(transaction: &mut Transaction<'_>, entry: &Entry<'_>, accepted: u64) -> Result<(), RecordsError> {
@@ -176,13 +172,8 @@ fn settle(
         return if is_missing { Err(invalid(advice)) } else { Ok(false) };
     }
 
-    // What was changed here after the source last got it may be a revocation, of which this registry has the only record.
-    let is_unchanged = base.is_some() && without_ranks(here.definition.as_ref()) == without_ranks(base.as_ref());
-    let is_changed_here = base.is_some() && !is_unchanged && !replaces_own && key.0 != Kind::Person;
-    let is_revoked_there = base.is_some() && item.definition.is_none() && matches!(key.0, Kind::Account | Kind::Token);
-    if is_changed_here && !is_revoked_there && here.definition != item.definition {
-        let verb = if here.definition.is_some() { "changed" } else { "deleted" };
-        return Err(invalid(format!("it was {verb} here after the source last got it; do the same there")));
+    if let Some(base) = base.as_ref().filter(|_| !replaces_own) {
+        changed_here::check(transaction, key, base, here.definition.as_ref(), item.definition.as_ref())?;
     }
 
     let is_claimed = *is_applied || base.is_some() || (replaces_own && item.definition.is_some());
@@ -213,15 +204,6 @@ fn settle(
     objects::put(transaction, entry, (key, definition), here.definition.as_ref(), &dependencies)?;
     *is_applied = true;
     Ok(!dependencies.has_own)
-}
-
-/// A followed account has its ranks only after a failover.
-fn without_ranks(definition: Option<&Definition>) -> Option<Definition> {
-    let mut definition = definition.cloned();
-    if let Some(Definition::Account(account)) = &mut definition {
-        (account.is_administrator, account.is_second_site) = (false, false);
-    }
-    definition
 }
 
 /// Whether an object stays that of this registry in any case: Kubernetes manages it, or it is an administrator that the source never had.

@@ -96,9 +96,8 @@ fn source_of(records: &dyn Records, replication: &str) -> Result<Option<Source>,
 
 /// The failover: gives the followed administrators and second sites the rank that they have at the source.
 pub(super) fn grant_ranks(transaction: &mut Transaction<'_>, replication: &str) -> Result<(), RecordsError> {
-    if source_of(transaction, replication)?.is_none() {
-        return Ok(());
-    }
+    let Some(source) = source_of(transaction, replication)? else { return Ok(()) };
+    followed::save_source(transaction, &Source { has_failed_over: true, ..source });
 
     for Followed { key: Key(_, name), item, is_applied, conflict, .. } in followed::list(transaction, None, usize::MAX)?
     {

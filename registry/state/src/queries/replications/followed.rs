@@ -6,14 +6,17 @@ use super::inventory::latest_checkpoint;
 use crate::features::access::guard;
 use crate::features::replications::offered;
 use crate::queries::query::Query;
-use crate::records::{followed, settings};
+use crate::records::access::policies;
+use crate::records::{followed, gates, settings};
 use crate::tables::{Records, RecordsError};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::followed::{
     Definition, DefinitionsPage, GetDefinitions, GetDefinitionsRevision, Item, Items, Key, Kind, Lack, ListFollowed,
     ListLacks, SHARDS, checksums,
 };
+use roadstead_protocol::gate::GATES;
 use roadstead_protocol::replication::MAX_DIFFERENCES;
+use roadstead_protocol::resource::stored_name;
 
 /// As JSON it is up to three times as long.
 const MAX_PAGE_BYTES: usize = 2 << 20;
@@ -101,17 +104,37 @@ impl Query for ListFollowed {
     }
 }
 
+/// The deny rules and gates that a former primary has, and its successor never got.
+fn guards_only_here(records: &dyn Records) -> Result<Vec<Lack>, RecordsError> {
+    let policies = policies::all(records)?.into_iter().map(|(name, _)| Key::of(Kind::Policy, &name));
+    let gates = gates::active(records)?.unwrap_or_default();
+    let gates = gates.iter().map(|gate| Key(Kind::Resource, stored_name(GATES, &gate.name)));
+
+    let mut found = Vec::new();
+    for key in policies.chain(gates) {
+        if followed::get(records, &key)?.is_none()
+            && !offered::get(records, &key)?.guarded_beyond(&Item::default()).is_empty()
+        {
+            let reason =
+                "only this registry has it, so it guards nothing at the source; apply it there, too".to_owned();
+            found.push(Lack { object: key.to_string(), reason, held_back: Vec::new() });
+        }
+    }
+    Ok(found)
+}
+
 impl Query for ListLacks {
     type Answer = Vec<Lack>;
     const NAME: &'static str = "list_lacks";
     const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        if followed::source(records)?.is_none_or(|source| source.replication != self.replication) {
+        let Some(source) = followed::source(records)?.filter(|source| source.replication == self.replication) else {
             return Ok(Vec::new());
-        }
+        };
 
-        let mut lacks = Vec::new();
+        let mut lacks =
+            if source.was_second_site && source.is_followed { guards_only_here(records)? } else { Vec::new() };
         for followed in followed::unsettled(records)? {
             let Some(reason) = followed.conflict else { continue };
             let here = offered::get(records, &followed.key)?;
