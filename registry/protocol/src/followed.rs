@@ -233,6 +233,8 @@ pub struct FollowDefinitions {
     pub changes: Vec<(Key, Item)>,
     /// See [`crate::replication::DefinitionsProgress::is_narrowed`].
     pub is_narrowed: bool,
+    /// It is from the sync that accepts the source, which reports the conflicts that this ends.
+    pub ends_conflicts: bool,
     /// More changes of this revision follow in another entry.
     pub has_more: bool,
 }

@@ -29,6 +29,7 @@ fn the_command_that_follows_definitions_can_be_read() {
         revision: 18,
         changes: vec![(Key(Kind::Token, "0123".into()), token), (Key(Kind::Policy, "old".into()), Item::default())],
         is_narrowed: false,
+        ends_conflicts: false,
         has_more: false,
     };
 

@@ -263,6 +263,7 @@ impl Pass {
                     revision,
                     changes,
                     is_narrowed,
+                    ends_conflicts: self.accepts_source,
                     has_more: false,
                 })
                 .await?;

@@ -66,7 +66,7 @@ pub(super) fn apply(
     }
 
     // To accept the source replaces only what was named as a conflict when that was asked for.
-    let accepted = record.requests.get(&Task::Sync).copied().filter(|_| record.accepts_source).unwrap_or_default();
+    let accepted = record.requests.get(&Task::Sync).copied().filter(|_| follow.ends_conflicts).unwrap_or_default();
     // From here on, nothing refuses the whole entry.
     settle_all(transaction, entry, if is_restored_copy { u64::MAX } else { accepted })?;
     followed::record_change(transaction);

@@ -50,6 +50,7 @@ fn follow(site: &World, source: &World) -> Command {
         revision,
         changes,
         is_narrowed: false,
+        ends_conflicts: false,
         has_more: false,
     };
     Command::FollowDefinitions(Box::new(follow))
