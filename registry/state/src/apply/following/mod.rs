@@ -68,7 +68,7 @@ pub(super) fn apply(
     // To accept the source replaces only what was named as a conflict when that was asked for.
     let accepted = record.requests.get(&Task::Sync).copied().filter(|_| follow.ends_conflicts).unwrap_or_default();
     // From here on, nothing refuses the whole entry.
-    settle_all(transaction, entry, if is_restored_copy { u64::MAX } else { accepted })?;
+    settle_all(transaction, entry, accepted, is_restored_copy)?;
     followed::record_change(transaction);
 
     if !follow.has_more {
@@ -115,7 +115,12 @@ fn check(entry: &Entry<'_>, record: &ReplicationRecord, follow: &FollowDefinitio
 
 /// Goes through the unsettled records until no further one succeeds. A refused object is rolled back alone. The source wins the conflicts
 /// from before the log position `accepted`.
-fn settle_all(transaction: &mut Transaction<'_>, entry: &Entry<'_>, accepted: u64) -> Result<(), RecordsError> {
+fn settle_all(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    accepted: u64,
+    is_restored_copy: bool,
+) -> Result<(), RecordsError> {
     let mut left = followed::unsettled(transaction)?;
     // Deletions make room. They go the other way round, so that tokens go before their accounts, and robots before their teams.
     let deletions: Vec<_> = left.extract_if(.., |followed| followed.item.definition.is_none()).collect();
@@ -125,7 +130,7 @@ fn settle_all(transaction: &mut Transaction<'_>, entry: &Entry<'_>, accepted: u6
         let count = left.len();
         for mut followed in std::mem::take(&mut left) {
             transaction.savepoint();
-            let replaces_own = followed.conflict_since < accepted;
+            let replaces_own = followed.conflict_since < accepted || (is_restored_copy && followed.base.is_none());
             let result = catch_refusal(settle(transaction, entry, &mut followed, replaces_own))?;
             if result.is_err() {
                 transaction.rollback();
