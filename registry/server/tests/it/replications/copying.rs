@@ -74,7 +74,7 @@ async fn what_cannot_be_copied_gets_no_tag_delays_no_other_and_keeps_the_replica
         "--accept-missing",
     ];
     assert_has(&task(&server, "finish").unwrap_err(), &causes);
-    assert_has(&cli(&server, "overview", "").unwrap(), &["A replication is incomplete"]);
+    assert_has(&cli(&server, "overview", "").unwrap(), &["A replication lacks something"]);
     eventually("the metric shows them", async || {
         server.metric("roadstead_replication_missing_tags").await == Some(5.0)
     })
