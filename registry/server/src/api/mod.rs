@@ -52,7 +52,7 @@ pub(crate) use teams::check_object_name;
 pub enum RequestOrigin<'a> {
     /// An administrator with shell access to the host or an administrator certificate. All operations are allowed.
     HostAdministrator,
-    /// The operator, for a namespace of the team that is this caller. Only the operations in [`teams::is_for_namespaces`] have it.
+    /// The operator, for a namespace of the team that is this caller. Only the operations in `teams::is_for_namespaces` have it.
     Team(&'a Caller),
     Client(&'a RequestContext),
 }
