@@ -96,7 +96,8 @@ async fn ci_waits_with_its_token_until_each_preload_of_its_image_is_done() {
     let digest = root.push_image("shop/app", "v1", "one").await;
     root.push_image("shop/app", "test", "two").await;
     let token = |words: &str| json(&server, &format!("robot create {words}"))["token"].as_str().unwrap().to_owned();
-    let (ci, stranger) = (token("ci --allow shop/**=push"), token("nodes --allow shop/**=pull"));
+    let ci = token("ci --allow shop/**=push");
+    let stranger = token("nodes --allow shop/**=pull");
     token("elsewhere --allow bank/**=pull");
 
     let report = |done: bool| {

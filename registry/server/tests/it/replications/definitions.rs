@@ -172,7 +172,8 @@ async fn after_the_primary_is_killed_under_load_the_same_credentials_work_and_th
     second.user("root").get("/api/v1/users").await.expect(200);
     second.root().get("/api/v1/users").await.expect(200);
 
-    let (bob, carol) = (second.user("bob"), second.user("carol"));
+    let bob = second.user("bob");
+    let carol = second.user("carol");
     assert_eq!([status(&bob, "secret/plan", 1).await, status(&carol, "secret/plan", 1).await], [404, 200]);
     assert_eq!(
         [status(&bob, "prod/app", "before-the-gate").await, status(&bob, "prod/app", "unsigned").await],

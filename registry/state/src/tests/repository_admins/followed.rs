@@ -57,7 +57,8 @@ fn follow(site: &World, source: &World) -> Command {
 }
 
 fn change_something(source: &mut World, dice: &mut Dice, step: u32) {
-    let (team, who) = (dice.pick(&["shop", "bank"]), dice.pick(&["olga", "paul", "bob"]));
+    let team = dice.pick(&["shop", "bank"]);
+    let who = dice.pick(&["olga", "paul", "bob"]);
     let robot = format!("{team}+{}", dice.pick(&["ci", "cd"]));
     let repositories = format!("{}/**", dice.pick(&["shop", "bank"]));
     let quota = Some(TeamQuota { bytes: None, tags: Some(step.into()) });
@@ -81,7 +82,9 @@ fn change_something(source: &mut World, dice: &mut Dice, step: u32) {
 #[test]
 fn whatever_the_source_does_between_two_entries_the_site_has_the_same_definitions_after_the_failover() {
     for seed in seeds(60) {
-        let (mut source, mut site, mut dice) = (two_teams(), second_site(), Dice(seed));
+        let mut source = two_teams();
+        let mut site = second_site();
+        let mut dice = Dice(seed);
         for step in 1..80 {
             change_something(&mut source, &mut dice, step);
             if dice.below(6) == 0 {
@@ -92,7 +95,8 @@ fn whatever_the_source_does_between_two_entries_the_site_has_the_same_definition
 
         site.ok(follow(&site, &source));
         site.ok(manage("old", ReplicationChange::Detach));
-        let (here, there) = (definitions(&site), definitions(&source));
+        let here = definitions(&site);
+        let there = definitions(&source);
         let without_ids = |item: Option<&Item>| item.map(|item| Item { bound_ids: Vec::new(), ..item.clone() });
         for key in here.keys().chain(there.keys()) {
             assert_eq!(without_ids(here.get(key)), without_ids(there.get(key)), "seed {seed}: {key}");
@@ -105,7 +109,8 @@ fn whatever_the_source_does_between_two_entries_the_site_has_the_same_definition
 
 #[test]
 fn a_robot_whose_author_is_a_stranger_here_is_not_followed() {
-    let (mut source, mut site) = (two_teams(), second_site());
+    let mut source = two_teams();
+    let mut site = second_site();
     source.add_team_robot("olga", "shop+ci", "shop/**");
     let own = PutAccount { is_administrator: Some(true), ..PutAccount::of("olga", AccountKind::User, true) };
     site.ok(access(AccessChange::PutAccount(own)));
@@ -119,7 +124,8 @@ fn a_robot_whose_author_is_a_stranger_here_is_not_followed() {
 
 #[test]
 fn an_entry_from_before_a_revocation_does_not_undo_it() {
-    let (mut source, mut site) = (two_teams(), second_site());
+    let mut source = two_teams();
+    let mut site = second_site();
     let late = follow(&site, &source);
     source.ok(access(AccessChange::DeleteAccount { name: "bob".into() }));
     site.ok(follow(&site, &source));
