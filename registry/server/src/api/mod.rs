@@ -177,6 +177,12 @@ impl<'d> ApiContext<'d> {
         }
     }
 
+    /// Refuses a feature until its level is in force.
+    pub(crate) async fn check_level(&self, needed: u32) -> ApiResult {
+        let in_force = self.level().await?;
+        if in_force < needed { Err(Refusal::LevelNotInForce { needed, in_force }.into()) } else { Ok(()) }
+    }
+
     /// Only authenticated callers see the names of accounts.
     pub(crate) fn hides_names(&self) -> bool {
         matches!(self.by, RequestOrigin::Client(request) if request.caller.subject.is_none())

@@ -11,16 +11,11 @@ mod worker;
 use super::stored::StoredFeature;
 use crate::api::{ApiContext, ApiResult};
 use roadstead_api::limits::Limit;
-use roadstead_protocol::command::Refusal;
 use roadstead_protocol::feature_level::DRAFT_LEVEL;
 
 impl StoredFeature for Limit {
     /// Below that level, processes may run that would ignore it.
     async fn check(&self, context: ApiContext<'_>, _: &str) -> ApiResult {
-        let in_force = context.index.level().await?;
-        if in_force < DRAFT_LEVEL {
-            return Err(Refusal::LevelNotInForce { needed: DRAFT_LEVEL, in_force }.into());
-        }
-        Ok(())
+        context.check_level(DRAFT_LEVEL).await
     }
 }
