@@ -59,7 +59,7 @@ pub async fn compare(pass: &Pass) -> CopyResult<bool> {
     let misses = pass.misses().await?;
     let result = Box::pin(site.sync()).await;
     site.explain(result).await?;
-    // It has caught up, so the guards that the source has lifted can go.
+    // It has caught up, so what the source has newly allowed can apply here too.
     Box::pin(pass.follow_definitions()).await?;
 
     pass.report_inventory().await?;
