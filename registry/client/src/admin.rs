@@ -93,12 +93,15 @@ impl AdminClient {
         Ok(Self::of(dialer, names))
     }
 
-    /// Like [`Self::new`]. With the configuration of an index node, it asks only that node: its certificate allows no administration.
+    /// Like [`Self::new`]. On the host of the leader it uses the socket, since the certificate of a node allows no administration.
     pub async fn preferring_socket(config: &Config) -> anyhow::Result<Self> {
         if config.server.role != Role::Index {
             return Self::new(config).await;
         }
-        Ok(Self::of(Arc::new(UnixSocketDialer(socket_path(&config.server.data))), vec!["self".into()]))
+
+        let local = Self::of(Arc::new(UnixSocketDialer(socket_path(&config.server.data))), vec!["self".into()]);
+        let status = local.peer("self").call::<(), NodeStatus>(STATUS_PATH, &(), STATUS_CALL_TIMEOUT).await;
+        if status.is_ok_and(|status| status.leader == Some(status.id)) { Ok(local) } else { Self::new(config).await }
     }
 
     /// [`Self::names`] begins with the leader.

@@ -349,7 +349,7 @@ async fn report_loss(config: &Config) {
         }
         Err(error) => {
             eprintln!(
-                "could not tell the registry which blobs are lost: {error:#}; before you push, verify again where it runs"
+                "could not tell the registry which blobs are lost: {error:#}; before you push, verify again on the host of its leader"
             );
         }
     }
