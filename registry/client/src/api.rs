@@ -114,7 +114,7 @@ impl ApiArgs {
         Ok(())
     }
 
-    async fn connect(&self) -> Result<ApiClient, Failure> {
+    pub(crate) async fn connect(&self) -> Result<ApiClient, Failure> {
         // --kubernetes and --data take precedence over ROADSTEAD_URL.
         if let Some(registry) = &self.admin.kubernetes {
             let (admin, host) =

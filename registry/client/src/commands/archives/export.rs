@@ -31,9 +31,12 @@ use roadstead_protocol::access::policy::Role;
 use roadstead_types::digest::Digest;
 use roadstead_types::display::display_size;
 use roadstead_types::manifest::OCI_INDEX;
+use roadstead_types::repository_name::RepositoryName;
 use roadstead_upstream::copy::copier::Source;
 use roadstead_upstream::copy::tally::Summary;
 
+const HIDDEN_REASON: &str =
+    "a policy denies it to all robots; export it with --url and the account of an administrator";
 /// What file systems and their operating systems leave at the root of a disk, besides names with a leading dot.
 const ENTRIES_OF_DISKS: [&str; 9] = [
     "lost+found",
@@ -115,24 +118,40 @@ pub(crate) fn run(arguments: &ExportArgs) -> Result<(), Failure> {
     })
 }
 
+/// With `--kubernetes`, the selected repositories as an administrator sees them. Unlike the robot of the export, no rule denies it any.
+async fn repositories_of_administrator(arguments: &ExportArgs) -> anyhow::Result<BTreeSet<RepositoryName>> {
+    if arguments.api.admin.kubernetes.is_none() {
+        return Ok(BTreeSet::new());
+    }
+    let admin = arguments.api.connect().await?;
+    let (_, items) = inventory(&admin, arguments.repository.iter().cloned().collect()).await?;
+    Ok(items.into_keys().map(|key| key.0).collect())
+}
+
 async fn export(arguments: &ExportArgs, since: Option<Contents>, client: &ApiClient) -> anyhow::Result<Exported> {
     let registry = Registry::new(client)?;
     let done = Cell::new(0);
+    let mut hidden = repositories_of_administrator(arguments).await?;
     let (checkpoint, items) = inventory(client, arguments.repository.iter().cloned().collect()).await?;
     client.say_if_anonymous();
 
-    let names = Vec::from_iter(items.keys().map(|key| key.0.as_str()).collect::<BTreeSet<_>>());
+    let visible: BTreeSet<_> = items.keys().map(|key| &key.0).collect();
+    hidden.retain(|name| !visible.contains(name));
+    let names: Vec<_> = visible.into_iter().chain(&hidden).map(RepositoryName::as_str).collect();
     let tally = begin_report(
         &arguments.repository,
         &names,
         "mirrors are not exported, and you can pull no repository that matches",
     )?;
+    for name in &hidden {
+        tally.unseen(name.as_str(), &HIDDEN_REASON);
+    }
 
     let mut vanished: BTreeSet<_> =
         since.iter().flat_map(|since| &since.items).map(|item| item.repository.clone()).collect();
     vanished.retain(|name| arguments.repository.is_empty() || matches_any(&arguments.repository, name.as_str()));
-    for item in items.values() {
-        vanished.remove(&item.repository);
+    for name in items.values().map(|item| &item.repository).chain(&hidden) {
+        vanished.remove(name);
     }
 
     let mut contents = Contents {

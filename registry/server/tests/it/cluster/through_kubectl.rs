@@ -46,6 +46,23 @@ async fn commands_reach_the_leader_through_kubectl_also_if_the_first_pod_is_down
     }
 }
 
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "starts a cluster: make test-system ONLY=faults"]
+async fn backups_are_listed_with_their_retention_on_a_follower_that_has_the_certificate_of_an_administrator() {
+    let cluster = Cluster::up(3, 1, &[]);
+    cluster.admin_ok(&["backup", "now", "--name", "first"]);
+    let leader = cluster.leader().await;
+    let follower = ["index-1", "index-2"].into_iter().find(|name| *name != leader).unwrap();
+
+    let mut command = roadstead();
+    command.args(["backup", "list", "--json", "--config"]).arg(cluster.path().join(format!("{follower}.toml")));
+    for (key, file) in [("certificate", "admin.pem"), ("key", "admin-key.pem")] {
+        command.args(["--set", &format!("cluster.{key}={}", cluster.path().join(file).display())]);
+    }
+    let output = command.output().unwrap();
+    assert!(text(&output).contains(r#""pinned": true"#), "{}", text(&output));
+}
+
 #[test]
 fn a_refusal_of_kubernetes_is_shown_with_the_permission_that_is_needed() {
     let directory = tempfile::tempdir().unwrap();
@@ -56,7 +73,7 @@ fn a_refusal_of_kubernetes_is_shown_with_the_permission_that_is_needed() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_export_and_an_import_get_a_robot_and_the_ca_through_kubectl_and_leave_no_account() {
+async fn an_export_and_an_import_through_kubectl_leave_no_account_and_name_what_a_policy_hides_from_it() {
     let directory = tempfile::tempdir().unwrap();
     let made = rcgen::generate_simple_self_signed(["127.0.0.1".to_owned()]).unwrap();
     let [certificate, key, export] =
@@ -86,5 +103,11 @@ async fn an_export_and_an_import_get_a_robot_and_the_ca_through_kubectl_and_leav
         assert!(output.status.success(), "{line}: {}", text(&output));
     }
     ci.get("/v2/copy/a/b/manifests/v1").await.expect(200);
+
+    let policy = "rules: [{subjects: [authenticated], repositories: [copy/**], deny: [pull]}]";
+    cli(&server, "policy apply quarantine -", policy).unwrap();
+    let output = with_kubectl(directory.path(), &script, &format!("export {export}-2"));
+    assert!(!output.status.success(), "{}", text(&output));
+    assert!(text(&output).contains("copy/a/b") && text(&output).contains("a policy denies"), "{}", text(&output));
     assert!(!cli(&server, "robot list", "").unwrap().contains("transfer"));
 }
