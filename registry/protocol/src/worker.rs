@@ -73,6 +73,10 @@ pub struct GetCacheTraffic {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct GetRevisions;
 
+/// Returns the log position of the latest entry that has events.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct GetLatestEvents;
+
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Revisions {
     pub level: u32,

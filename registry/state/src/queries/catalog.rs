@@ -194,6 +194,7 @@ queries! {
         uses::ListUsedImages,
         webhook::ListWebhooks,
         worker::GetCacheTraffic,
+        worker::GetLatestEvents,
         worker::GetRevisions,
     ]
 }

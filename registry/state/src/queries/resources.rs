@@ -4,13 +4,13 @@ use crate::features::uses;
 use crate::queries::query::Query;
 use crate::records::listing::list_page;
 use crate::records::revisions::Summary;
-use crate::records::{deliveries, settings, stored, webhooks};
+use crate::records::{deliveries, events, settings, stored, webhooks};
 use crate::tables::{Records, RecordsError, decode};
 use roadstead_protocol::delivery::{Attempt, Failure, ListAttempts, ListFailures};
 use roadstead_protocol::query::Page;
 use roadstead_protocol::resource::{GetStored, GetStoredRevision, ListStored, StoredRecord, stored_name};
 use roadstead_protocol::webhook::{ListWebhooks, WebhookRecord};
-use roadstead_protocol::worker::{GetRevisions, Revisions};
+use roadstead_protocol::worker::{GetLatestEvents, GetRevisions, Revisions};
 
 impl Query for ListStored {
     type Answer = Vec<(String, StoredRecord)>;
@@ -79,6 +79,19 @@ impl Query for GetRevisions {
             stored: stored.unwrap_or_default(),
             uses_known_since: uses::knowledge::known_since(records)?,
         })
+    }
+}
+
+impl Query for GetLatestEvents {
+    type Answer = Option<u64>;
+    const NAME: &'static str = "get_latest_events";
+
+    fn accepts_stale(&self) -> bool {
+        true
+    }
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        events::latest_position(records, None)
     }
 }
 

@@ -21,7 +21,7 @@ use roadstead_protocol::delivery::{
     Attempt, DeliveryState, Failure, ListFailures, MAX_RECORDED_FAILURES, MAX_STORED_ATTEMPTS, Progress,
     RecordDeliveries, Resend,
 };
-use roadstead_protocol::worker::WorkerCommand;
+use roadstead_protocol::worker::{GetLatestEvents, WorkerCommand};
 use roadstead_types::random;
 use roadstead_types::time::Time;
 
@@ -56,6 +56,8 @@ struct Delivery {
     attempted: Vec<Attempt>,
     receiver: Arc<Receiver>,
     outbox: Outbox,
+    /// The cursor when nothing was left to read, and the latest entry with events before that read.
+    caught_up: Option<(EventCursor, Option<u64>)>,
     not_before: Time,
     log: LogDedup,
 }
@@ -81,6 +83,7 @@ pub(super) async fn run(index: Index, name: String, revision: u64, recorded: Del
         failed: Vec::new(),
         resent: Vec::new(),
         attempted: Vec::new(),
+        caught_up: None,
         not_before: Time::default(),
         log: LogDedup::new(),
         index,
@@ -205,8 +208,10 @@ impl Delivery {
     }
 
     async fn poll(&mut self) -> Result<(), IndexError> {
+        // A read passes all events of the entry of its cursor again, and one entry can have thousands.
+        let latest = self.index.query_allow_stale(GetLatestEvents).await?.answer;
         for _ in 0..READS_PER_POLL {
-            if !self.read().await? {
+            if self.caught_up == Some((self.outbox.read(), latest)) || !self.read(latest).await? {
                 break;
             }
         }
@@ -222,7 +227,7 @@ impl Delivery {
     }
 
     /// Reads a page of events. Returns whether more can be read now.
-    async fn read(&mut self) -> Result<bool, IndexError> {
+    async fn read(&mut self, latest: Option<u64>) -> Result<bool, IndexError> {
         let webhook = self.receiver.webhook();
         let order = EventOrder::After(self.outbox.read());
         let query = ListEvents {
@@ -239,6 +244,7 @@ impl Delivery {
                 let has_room =
                     items.into_iter().filter(|event| webhook.wants(event)).all(|event| self.outbox.offer(event));
                 next.filter(|_| has_room).into_iter().for_each(|next| self.outbox.skip_to(next));
+                self.caught_up = (has_room && !more).then(|| (self.outbox.read(), latest));
                 Ok(has_room && more)
             }
             Ok(EventPage::Gone { oldest, .. }) => {
