@@ -27,6 +27,8 @@ pub const DELETION_KIND: u8 = b'x';
 pub const MISS_KIND: u8 = b'm';
 /// The key in [`Table::Settings`] of the list of [`Scope`]s.
 pub const SCOPES_KEY: &str = "replications";
+/// The key there of the names of the replications that push.
+const OUTBOUND_KEY: &[u8] = b"replications/outbound";
 const MISSES_PER_QUERY: usize = if cfg!(test) { 2 } else { 1000 };
 
 /// What pushes and deletions must know of an unfinished replication. It is a setting, so reading it costs no lookup.
@@ -65,6 +67,28 @@ pub fn save(transaction: &mut Transaction<'_>, name: &str, record: &ReplicationR
 
 pub fn all(records: &dyn Records) -> Result<Vec<(String, ReplicationRecord)>, RecordsError> {
     scan_named(records, Table::Replications, &[RECORD_KIND], usize::MAX)
+}
+
+/// The replications that push. Retention asks for each repository, and the records of all are too costly to scan that often.
+pub fn outbound(records: &dyn Records) -> Result<Vec<(String, ReplicationRecord)>, RecordsError> {
+    let mut found = Vec::new();
+    match load::<Vec<String>>(records, Table::Settings, OUTBOUND_KEY)? {
+        Some(names) => {
+            for name in names {
+                found.extend(get(records, &name)?.map(|record| (name, record)));
+            }
+        }
+        None => found = all(records)?,
+    }
+    found.retain(|(_, record)| record.replication.is_outbound);
+    Ok(found)
+}
+
+/// Lists the replications that push, after one was defined. The name of a deleted one does no harm there.
+pub fn list_outbound(transaction: &mut Transaction<'_>) -> Result<(), RecordsError> {
+    let outbound = all(transaction)?.into_iter().filter(|(_, record)| record.replication.is_outbound);
+    transaction.save(Table::Settings, OUTBOUND_KEY, &outbound.map(|(name, _)| name).collect::<Vec<_>>());
+    Ok(())
 }
 
 /// Each command of a push needs them, so they are decoded only after a change.

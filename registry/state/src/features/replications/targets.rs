@@ -28,9 +28,9 @@ fn keeping(
     records: &dyn Records,
     repository: &RepositoryName,
 ) -> Result<Vec<(String, ReplicationRecord)>, RecordsError> {
-    let mut found = replications::all(records)?;
+    let mut found = replications::outbound(records)?;
     found.retain(|(_, ReplicationRecord { replication, finished, .. })| {
-        let keeps = replication.is_outbound && !replication.follows_deletions && finished.is_none();
+        let keeps = !replication.follows_deletions && finished.is_none();
         keeps && matches_any(&replication.repositories, repository.as_str())
     });
     Ok(found)
