@@ -10,7 +10,7 @@ use crate::queries::query::Query;
 use crate::records::listing::{self, MAX_SCANNED_RECORDS};
 use crate::records::uses::{self, ClusterRecord, IMAGE_KEY};
 use crate::records::{deleted, manifests, pulls, repositories, settings, tags};
-use crate::tables::{Records, RecordsError, Table, decode, keys, scan_named};
+use crate::tables::{Records, RecordsError, Table, decode, keys, scan_named, scan_prefix};
 use roadstead_protocol::feature_level::OLDEST_SERVED_LEVEL;
 use roadstead_protocol::query::Page;
 use roadstead_protocol::retention::{Rules, attached_to};
@@ -34,6 +34,19 @@ fn related_by_tags(records: &dyn Records, name: &RepositoryName, digest: &Digest
 /// Whether a repository has a manifest, or can restore it.
 fn has_or_had(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<bool, RecordsError> {
     Ok(manifests::get(records, name, digest)?.is_some() || deleted::get(records, name, digest)?.is_some())
+}
+
+/// The digests that workloads name, and those of the tags of a repository that they name. `None` if there are too many to tell. Two scans
+/// find them, where a large repository would take several for each manifest.
+fn used_manifests(records: &dyn Records, name: &RepositoryName) -> Result<Option<BTreeSet<Digest>>, RecordsError> {
+    let Some(mut used) = retention::usage::named_manifests(records, name)? else { return Ok(None) };
+    let prefix = uses::key(IMAGE_KEY, &[b"d"]);
+    let listed = scan_prefix(records, Table::Uses, &prefix, MAX_SCANNED_RECORDS)?;
+    for (key, _) in &listed {
+        // The cluster follows the digest.
+        used.insert(keys::after_digest(&key[prefix.len()..]).ok_or_else(|| listing::no_digest(Table::Uses))?.0);
+    }
+    Ok((listed.len() < MAX_SCANNED_RECORDS).then_some(used))
 }
 
 /// Collects the uses of images of a repository.
@@ -78,7 +91,12 @@ impl UseCollector<'_> {
             }
         }
 
-        self.found.pulled = self.found.pulled.max(pulls::last(records, name, digest, &self.readers)?);
+        self.add_pulls(digest)
+    }
+
+    fn add_pulls(&mut self, digest: &Digest) -> Result<(), RecordsError> {
+        let pulled = pulls::last(self.records, &self.query.repository, digest, &self.readers)?;
+        self.found.pulled = self.found.pulled.max(pulled);
         Ok(())
     }
 
@@ -128,7 +146,15 @@ impl Query for GetImageUsage {
         collector.found.more = digests.len() >= most;
         collector.found.pulls_since.take_if(|_| digests.len() >= most);
 
-        digests.iter().try_for_each(|digest| collector.add_manifest(digest))?;
+        let used = if self.digest.is_none() { used_manifests(records, &self.repository)? } else { None };
+        for digest in &digests {
+            if used.as_ref().is_none_or(|used| used.contains(digest)) {
+                collector.add_manifest(digest)?;
+            } else {
+                collector.add_pulls(digest)?;
+            }
+        }
+
         // While no cluster uses anything, the rest need not be examined.
         if !uses::exist(records)? {
             collector.found.more = false;

@@ -74,7 +74,7 @@ fn is_named(records: &dyn Records, name: &RepositoryName, tag: &Tag, level: u32)
 }
 
 /// The manifests of a repository that workloads name by any of their tags. `None` if there are too many to tell.
-fn named_manifests(records: &dyn Records, name: &RepositoryName) -> Result<Option<BTreeSet<Digest>>, RecordsError> {
+pub fn named_manifests(records: &dyn Records, name: &RepositoryName) -> Result<Option<BTreeSet<Digest>>, RecordsError> {
     let mut named = BTreeSet::new();
     for known in names_without_host(records, name, RELEASE_0_3_LEVEL)? {
         let prefix = uses::key(IMAGE_KEY, &[b"t", &keys::repository(&known)]);
