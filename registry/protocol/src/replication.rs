@@ -297,6 +297,12 @@ pub struct ListRevoked {
     pub repository: RepositoryName,
 }
 
+/// Returns those of some tags and manifests of a source that this registry has deleted, as far as it remembers.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct FindDeleted {
+    pub items: Vec<InventoryItem>,
+}
+
 /// Returns the repositories that are empty, and whose deleted tags still have a history.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct ListEmptied {

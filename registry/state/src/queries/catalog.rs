@@ -159,6 +159,7 @@ queries! {
         replication::ListReplications,
         replication::ListServed,
         replication::ListSpared,
+        replication::FindDeleted,
         replication::ListCopiedReferrers,
         replication::ListRevoked,
         replication::ListEmptied,

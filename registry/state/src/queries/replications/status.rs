@@ -6,12 +6,12 @@ use crate::features::mirrors;
 use crate::features::replications::local_changes;
 use crate::features::replications::scopes::scope_of;
 use crate::queries::query::Query;
-use crate::records::{manifests, replications};
+use crate::records::{deleted, manifests, replications, tag_history};
 use crate::tables::{Records, RecordsError, Table, keys, prefix_end, scan_keys};
 use roadstead_protocol::access::pattern::matches_any;
 use roadstead_protocol::replication::{
-    Copies, Difference, GetCopies, ListDifferences, ListEmptied, ListMisses, ListReplications, ListUploads, Miss,
-    Phase, ReplicationRecord,
+    Copies, Difference, FindDeleted, GetCopies, InventoryItem, ListDifferences, ListEmptied, ListMisses,
+    ListReplications, ListUploads, Miss, Phase, ReplicationRecord,
 };
 use roadstead_types::repository_name::RepositoryName;
 
@@ -76,6 +76,26 @@ impl Query for ListEmptied {
                 names.push(name);
             }
         }
+    }
+}
+
+impl Query for FindDeleted {
+    type Answer = Vec<InventoryItem>;
+    const NAME: &'static str = "find_deleted";
+    const IS_SCAN: bool = true;
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let mut found = Vec::new();
+        for item @ InventoryItem { repository, tag, digest, .. } in &self.items {
+            let is_deleted = match tag {
+                Some(tag) => tag_history::list(records, repository, tag, 1)?
+                    .pop()
+                    .is_some_and(|change| change.digest.is_none() && change.before == Some(*digest)),
+                None => deleted::get(records, repository, digest)?.is_some(),
+            };
+            found.extend(is_deleted.then(|| item.clone()));
+        }
+        Ok(found)
     }
 }
 

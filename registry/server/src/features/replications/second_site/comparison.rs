@@ -6,7 +6,10 @@ use super::super::followed;
 use super::super::pass::{Pass, for_each};
 use super::{Failure, SecondSite};
 use roadstead_protocol::copy_error::{CopyError, CopyResult, Reach};
-use roadstead_protocol::replication::{Checkpoint, Following, InventoryChanges, InventoryItem, ItemKey, Phase, Task};
+use roadstead_protocol::replication::{
+    Checkpoint, FindDeleted, Following, InventoryChanges, InventoryItem, ItemKey, ListEmptied, MAX_DIFFERENCES, Phase,
+    Task,
+};
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_upstream::copy::items::{Items, by_key};
 use roadstead_upstream::copy::limits::MAX_TRANSFERS;
@@ -14,6 +17,7 @@ use roadstead_upstream::copy::limits::MAX_TRANSFERS;
 /// The source may delete an image of a page while it is copied.
 const MAX_PAGE_ATTEMPTS: usize = 5;
 const ONLY_HERE: &str = "only this registry has it";
+const DELETED_HERE: &str = "it was deleted here; unless it is to come back, delete it at the source first";
 
 /// What only this registry has, and how many items each repository has here.
 #[derive(Default)]
@@ -44,6 +48,13 @@ pub async fn compare(pass: &Pass) -> CopyResult<bool> {
             None => return Ok(false),
         },
     };
+
+    if pass.accepts_source || (pass.is_dry && state.phase == Phase::Diverged) {
+        let reason = if pass.is_dry { DELETED_HERE } else { "it was deleted here, and is copied again" };
+        for item in pass.deleted_here().await? {
+            pass.tally.conflict(&item.key().to_string(), reason);
+        }
+    }
 
     if pass.is_dry {
         pass.diff().await?;
@@ -105,7 +116,38 @@ impl Pass {
             }
         }
 
+        if !self.accepts_source
+            && let Some(item) = self.deleted_here().await?.pop()
+        {
+            return Ok(self.diverged(
+                checkpoint,
+                &format!("the source has images that were deleted here, such as {}", item.key()),
+            ));
+        }
         Ok(comparing(checkpoint))
+    }
+
+    /// What the source has, and this registry has deleted. A former primary keeps its late permissions, which must not show that.
+    async fn deleted_here(&self) -> CopyResult<Vec<InventoryItem>> {
+        let active = &self.active;
+        let mut found = Vec::new();
+        if !active.replication.follows_definitions {
+            return Ok(found);
+        }
+        let is_empty = active.local_page(active.local_patterns(), None).await?.items.is_empty();
+        if is_empty && active.index().query(ListEmptied { repositories: active.local_patterns() }).await?.is_empty() {
+            return Ok(found);
+        }
+
+        let mut last = None;
+        loop {
+            let page = active.source_page(last.as_ref()).await?;
+            last = page.end();
+            found.extend(active.index().query(FindDeleted { items: page.items }).await?);
+            if last.is_none() || found.len() >= MAX_DIFFERENCES {
+                return Ok(found);
+            }
+        }
     }
 
     async fn diff(&self) -> CopyResult {
