@@ -25,7 +25,7 @@ use crate::mirror::Mirror;
 use crate::replication::{Checkpoint, Holder};
 use crate::resource::StoredResource;
 use crate::retention::Retention;
-pub use narrowing::Narrowing;
+pub use narrowing::{Narrowing, common_grants, common_retention, earlier_end};
 use roadstead_types::time::Time;
 
 /// The definitions are divided into this many shards by their keys. After a change, only its shard is sent again.
@@ -106,7 +106,13 @@ pub enum Definition {
     Local(String),
 }
 
-/// A person from an issuer who has tokens. The login that renews them stays at its registry.
+impl Definition {
+    pub fn is_exception(&self) -> bool {
+        matches!(self, Self::Resource(resource, _) if matches!(resource.rule, Some(gate::Rule::Exception { .. })))
+    }
+}
+
+/// A person from an issuer. The login that renews its tokens stays at its registry.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Person {
     pub issuer: String,
@@ -142,7 +148,7 @@ pub struct Item {
     pub author: Option<Author>,
     /// The authors whose permissions bound it.
     pub bounds: Vec<Author>,
-    /// Their IDs at the source. They only make the item differ if a new account has the name of one of them.
+    /// Their IDs at the source, or that of a team itself. They only make the item differ if a new author has the name of an earlier one.
     pub bound_ids: Vec<u64>,
     /// What the source last got for this key from the second site, before they exchanged their roles.
     pub received: Option<Definition>,

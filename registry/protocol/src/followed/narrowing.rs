@@ -11,24 +11,24 @@ use crate::access::groups::Groups;
 use crate::access::pattern::Pattern;
 use crate::access::policy::{Grant, Policy, Rule, Verbs};
 use crate::access::team::{Members, Team};
-use crate::gate;
-use crate::retention::Retention;
+use crate::retention::{Mode, Retention};
+use roadstead_types::time::Time;
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct Narrowing {
     /// The deny rules of both versions.
     denials: Vec<Rule>,
 }
 
 impl Narrowing {
-    pub fn between(earlier: &Items, latest: &Items) -> Self {
-        Self { denials: earlier.values().chain(latest.values()).flat_map(Item::denials).collect() }
+    pub fn between(versions: &[&Items]) -> Self {
+        Self { denials: versions.iter().flat_map(|items| items.values()).flat_map(Item::denials).collect() }
     }
 
     /// An item that allows nothing that one of the two does not allow.
     pub fn of(&self, earlier: &Item, latest: Item) -> Item {
         if !earlier.gated().is_empty() && latest.gated().is_empty() {
-            return earlier.clone();
+            return Item { received: latest.received, ..earlier.clone() };
         }
 
         let definition = match (&earlier.definition, latest.definition.clone()) {
@@ -41,11 +41,7 @@ impl Narrowing {
             }
             (Some(Definition::Team(earlier)), Some(Definition::Team(latest))) => team(earlier, *latest),
             (None, Some(Definition::Account(_) | Definition::Issuer(_) | Definition::Team(_))) => None,
-            (None, Some(Definition::Resource(resource, _)))
-                if matches!(resource.rule, Some(gate::Rule::Exception { .. })) =>
-            {
-                None
-            }
+            (None, Some(latest)) if latest.is_exception() => None,
             // A new token allows no more than its account.
             (_, latest) => latest,
         };
@@ -54,6 +50,13 @@ impl Narrowing {
         } else {
             Item { definition, ..latest }
         }
+    }
+
+    /// Whether `wanted` allows something that `here` has taken from `base`, or lacks a guard that `here` has added.
+    pub fn undoes(&self, base: &Definition, here: &Definition, wanted: &Definition) -> bool {
+        let [base, here, wanted] = [base, here, wanted].map(|definition| Item::of(definition.clone()));
+        let kept = self.of(&base, wanted);
+        self.of(&here, kept.clone()) != kept
     }
 
     /// The groups of both versions. `None` if a deny rule names another one, which may allow something, too.
@@ -69,16 +72,7 @@ impl Narrowing {
     }
 
     fn account(&self, earlier: &Account, latest: Account) -> Option<Definition> {
-        let both = |(one, other): (&Grant, &Grant)| {
-            let repositories = narrower(&one.repositories, &other.repositories)?;
-            Some(Grant { repositories, verbs: common_verbs(one.verbs, other.verbs)? })
-        };
-        let grants = if earlier.grants == latest.grants {
-            latest.grants.clone()
-        } else {
-            pairs(&earlier.grants, &latest.grants).filter_map(both).collect()
-        };
-
+        let grants = common_grants(&earlier.grants, &latest.grants);
         let groups = self.groups(&earlier.groups, &latest.groups);
         let is_disabled = earlier.is_disabled || latest.is_disabled || groups.is_none();
         let account =
@@ -95,6 +89,31 @@ impl Narrowing {
             ..latest
         }))
     }
+}
+
+/// What both lists of grants allow.
+pub fn common_grants(ones: &[Grant], others: &[Grant]) -> Vec<Grant> {
+    let both = |(one, other): (&Grant, &Grant)| {
+        let repositories = narrower(&one.repositories, &other.repositories)?;
+        Some(Grant { repositories, verbs: common_verbs(one.verbs, other.verbs)? })
+    };
+    if ones == others { ones.to_vec() } else { without_repeats(pairs(ones, others).filter_map(both)) }
+}
+
+/// `None` means never.
+pub fn earlier_end(one: Option<Time>, other: Option<Time>) -> Option<Time> {
+    one.into_iter().chain(other).min()
+}
+
+/// An object can be narrowed again and again, and must not grow by that.
+fn without_repeats<T: PartialEq>(items: impl IntoIterator<Item = T>) -> Vec<T> {
+    let mut kept = Vec::new();
+    for item in items {
+        if !kept.contains(&item) {
+            kept.push(item);
+        }
+    }
+    kept
 }
 
 fn pairs<'i, T>(ones: &'i [T], others: &'i [T]) -> impl Iterator<Item = (&'i T, &'i T)> {
@@ -133,29 +152,53 @@ fn policy(earlier: &Policy, latest: &Policy) -> Option<Definition> {
         latest.rules.iter().cloned().partition(|rule| earlier.rules.contains(rule));
     let gone: Vec<_> = earlier.rules.iter().filter(|rule| !latest.rules.contains(rule)).cloned().collect();
     rules.extend(pairs(&gone, &added).filter_map(common_rule));
+    rules.extend(gone.iter().chain(&added).filter_map(super::denial));
 
-    for denial in gone.iter().chain(&added).filter_map(super::denial) {
-        if !rules.contains(&denial) {
-            rules.push(denial);
-        }
-    }
-    (!rules.is_empty() || !latest.write_once.is_empty()).then(|| Definition::Policy(Policy { rules, ..latest.clone() }))
+    let rules = without_repeats(rules);
+    let write_once = without_repeats(latest.write_once.iter().chain(&earlier.write_once).cloned());
+    let description = latest.description.clone();
+    (!rules.is_empty() || !write_once.is_empty()).then_some(Definition::Policy(Policy {
+        description,
+        rules,
+        write_once,
+    }))
 }
 
-fn team(earlier: &Team, latest: Team) -> Option<Definition> {
+fn team(earlier: &Team, mut latest: Team) -> Option<Definition> {
     let both = |(one, other): (&Members, &Members)| {
         let subjects: Vec<_> =
             one.subjects.iter().filter(|subject| other.subjects.contains(subject)).cloned().collect();
         (!subjects.is_empty()).then(|| Members { subjects, role: one.role.min(other.role) })
     };
-    if (&earlier.members, &earlier.repositories) == (&latest.members, &latest.repositories) {
-        return Some(Definition::Team(Box::new(latest)));
+    if earlier.members != latest.members {
+        latest.members = without_repeats(pairs(&earlier.members, &latest.members).filter_map(both));
+    }
+    if earlier.repositories != latest.repositories {
+        latest.repositories = common_patterns(&earlier.repositories, &latest.repositories);
     }
 
-    let members = pairs(&earlier.members, &latest.members).filter_map(both).collect();
-    let repositories = common_patterns(&earlier.repositories, &latest.repositories);
-    let retention = latest.retention.clone().map(|own| Retention { repositories: repositories.clone(), ..own });
-    (!repositories.is_empty()).then(|| Definition::Team(Box::new(Team { repositories, members, retention, ..latest })))
+    let within = |own: &Retention| Retention { repositories: latest.repositories.clone(), ..own.clone() };
+    let versions = [&latest.retention, &earlier.retention].map(|own| own.as_ref().map(within));
+    latest.retention = match versions {
+        [Some(own), other] => Some(common_retention(&own, other.as_ref())),
+        [None, other] => other.map(|other| common_retention(&other, None)),
+    };
+    (!latest.repositories.is_empty()).then(|| Definition::Team(Box::new(latest)))
+}
+
+/// If two versions of a retention policy differ, one that deletes nothing, and keeps what either keeps.
+pub fn common_retention(one: &Retention, other: Option<&Retention>) -> Retention {
+    if other == Some(one) {
+        return one.clone();
+    }
+
+    let versions = || [one].into_iter().chain(other);
+    Retention {
+        repositories: without_repeats(versions().flat_map(|version| version.repositories.clone())),
+        keep: without_repeats(versions().flat_map(|version| version.keep.clone())),
+        mode: Mode::Report,
+        ..one.clone()
+    }
 }
 
 #[cfg(test)]
@@ -165,7 +208,7 @@ mod tests {
     use super::*;
 
     fn narrowed(earlier: &Item, latest: Item) -> Item {
-        Narrowing { denials: Vec::new() }.of(earlier, latest)
+        Narrowing::default().of(earlier, latest)
     }
 
     #[test]

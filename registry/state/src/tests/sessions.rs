@@ -152,7 +152,7 @@ fn sessions_need_their_feature_level() {
     assert_eq!(refusal, Refusal::LevelNotInForce { needed: SESSIONS_LEVEL, in_force: CHANGES_LEVEL });
 }
 
-fn issuer() -> Issuer {
+pub(super) fn issuer() -> Issuer {
     Issuer {
         issuer: "https://login.example.com".into(),
         audiences: vec!["registry".into()],

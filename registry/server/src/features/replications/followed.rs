@@ -192,14 +192,18 @@ impl Known {
             self.missing_settings.iter().map(|name| (Key(Kind::Setting, name.clone()), missing.clone())).collect();
         let keys: BTreeSet<_> = self.items.keys().chain(settings.keys()).chain(sent.keys()).collect();
 
-        let narrowing = (!has_caught_up).then(|| Narrowing::between(sent, &self.items));
+        // A former primary begins with what its source once got from it.
+        let received = self.items.iter().filter(|_| is_new_start);
+        let received: Items =
+            received.filter_map(|(key, item)| Some((key.clone(), Item::of(item.received.clone()?)))).collect();
+        let narrowing = (!has_caught_up).then(|| Narrowing::between(&[sent, &received, &self.items]));
 
         let mut changes = Vec::new();
         let mut is_narrowed = false;
         let absent = Item::default();
         for key in keys {
             let latest = self.items.get(key).or_else(|| settings.get(key)).unwrap_or(&absent);
-            let earlier = sent.get(key).unwrap_or(&absent);
+            let earlier = received.get(key).or_else(|| sent.get(key)).unwrap_or(&absent);
             if is_new_start || earlier != latest {
                 let item = narrowing
                     .as_ref()
@@ -233,11 +237,10 @@ impl Pass {
             known.compare_settings(active).await?;
         }
 
-        // A comparison finds the deletions at its end. Before the first one, there is nothing to find.
-        let has_caught_up = match following.phase {
-            Phase::Following => following.checkpoint.position >= deletion,
-            Phase::Comparing | Phase::Diverged => deletion == 0 || record.synced.is_none(),
-        };
+        // A comparison finds earlier deletions at its end. The first one has none to find, and learns of later ones from the events.
+        let is_first = record.synced.is_none() && record.reports.is_empty();
+        let is_comparing_again = following.phase != Phase::Following && !is_first;
+        let has_caught_up = deletion == 0 || (!is_comparing_again && following.checkpoint.position >= deletion);
         let basis =
             Basis { holder: self.holder.id, revision, has_caught_up, missing_settings: known.missing_settings.clone() };
 

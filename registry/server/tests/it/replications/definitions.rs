@@ -444,3 +444,74 @@ async fn what_an_old_primary_changed_too_late_stays_and_is_named_until_it_is_rep
 
     assert_has(&primary.run("replication sync back --accept-source"), &["account demoted", "now as at the source"]);
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn during_the_first_copy_no_new_permission_shows_an_image_that_was_deleted_before_it() {
+    let (primary, mut second) = sites().await;
+    for user in ["tom", "witness"] {
+        primary.give(&format!("user create {user}"), PASSWORD);
+    }
+    let secret = primary.root().push_image("a/secret", "1", "plan").await;
+    primary.root().push_image("large", "1", &"large".repeat(3_000_000)).await;
+
+    let token = primary.robot("create site --second-site");
+    let mut replication = second.connect(&primary, "site", &token).await;
+    replication["bandwidth"] = "64Ki".into();
+    second.give("replication apply old -", &replication.to_string());
+    answers(&second.root(), "a/secret", &secret.to_string(), 200).await;
+
+    primary.run("image delete a/secret:1 --now --yes");
+    primary.give("policy apply read -", READ);
+    primary.run("user delete witness");
+    eventually("later revocations arrive", async || !second.run("user list").contains("witness")).await;
+    assert_eq!(status(&second.user("tom"), "a/secret", secret).await, 404);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_old_primary_gets_back_no_image_that_it_deleted_too_late_until_the_source_is_accepted() {
+    let (mut primary, mut second) = sites().await;
+    primary.root().push_image("secret", "1", "plan").await;
+    let site_token = second.follow(&primary).await;
+    second.catch_up(&primary).await;
+    second.run("replication finish old");
+    second.run("replication delete old");
+
+    primary.run("image delete secret:1 --now --yes");
+    let replication = primary.connect(&second, "site", &site_token).await;
+    primary.give("replication apply back -", &replication.to_string());
+    shows(&primary.server, "were deleted here, such as secret:1").await;
+    assert_eq!(status(&primary.root(), "secret", 1).await, 404);
+
+    assert_has(&cli(&primary.server, "replication diff back", "").unwrap_err(), &["delete it at the source first"]);
+    assert_has(&primary.run("replication sync back --accept-source"), &["secret:1", "is copied again"]);
+    assert_eq!(status(&primary.root(), "secret", 1).await, 200);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn while_an_old_primary_accepts_its_source_no_new_permission_shows_an_image_that_the_source_has_deleted() {
+    let (mut primary, mut second) = sites().await;
+    for user in ["tom", "witness"] {
+        primary.give(&format!("user create {user}"), PASSWORD);
+    }
+    primary.root().push_image("secret", "1", "plan").await;
+    let site_token = second.follow(&primary).await;
+    second.catch_up(&primary).await;
+    second.run("replication finish old");
+    second.run("replication delete old");
+
+    second.run("image delete secret:1 --now --yes");
+    second.give("policy apply read -", READ);
+    second.run("user delete witness");
+    second.root().push_image("large", "1", &"large".repeat(3_000_000)).await;
+    let mut replication = primary.connect(&second, "site", &site_token).await;
+    replication["bandwidth"] = "64Ki".into();
+    primary.give("replication apply back -", &replication.to_string());
+    shows(&primary.server, "Diverged").await;
+
+    let accept =
+        primary.root().request("POST", "/api/v1/replications/back/tasks").header("content-type", "application/json");
+    assert!(accept.body(r#"{"task": "sync", "acceptSource": true}"#).send().await.status.is_success());
+    eventually("revocations arrive", async || !primary.run("user list").contains("witness")).await;
+    assert_eq!(status(&primary.root(), "secret", 1).await, 200, "its administrator and the image are still there");
+    assert_eq!(status(&primary.user("tom"), "secret", 1).await, 404);
+}

@@ -7,7 +7,7 @@ use crate::records;
 use crate::records::followed::{self, Followed, Source};
 use crate::tables::{RecordsError, Transaction};
 use roadstead_protocol::access::account::Account;
-use roadstead_protocol::followed::{Definition, Key, Kind};
+use roadstead_protocol::followed::{Definition, Key, Kind, Narrowing, common_grants, earlier_end};
 
 /// Prepares to follow the same source again. Meanwhile, its objects were ordinary ones.
 pub(super) fn resume(transaction: &mut Transaction<'_>, source: &Source) -> Result<(), RecordsError> {
@@ -31,8 +31,15 @@ pub(super) fn check(
     here: Option<&Definition>,
     wanted: Option<&Definition>,
 ) -> Result<(), CommandError> {
-    let is_revoked_there = wanted.is_none() && matches!(kind, Kind::Account | Kind::Token);
-    if here == Some(base) || here == wanted || is_revoked_there || *kind == Kind::Person {
+    if here == Some(base) || here == wanted || is_revoked_there(*kind, base, here, wanted) || *kind == Kind::Person {
+        return Ok(());
+    }
+
+    // The source has made the same revocations, besides its own changes.
+    if let (Kind::Policy | Kind::Team, Some(here), Some(wanted)) = (kind, here, wanted)
+        && wanted != base
+        && !Narrowing::default().undoes(base, here, wanted)
+    {
         return Ok(());
     }
 
@@ -63,11 +70,40 @@ pub(super) fn check(
     Err(invalid(format!("it was {verb} here after the source last got it; do the same there")))
 }
 
-/// Each field as the source has it, unless only this registry has changed it. Groups count one by one.
+/// Whether the source has deleted an object that only allows. A change here then has nothing left to revoke.
+fn is_revoked_there(kind: Kind, base: &Definition, here: Option<&Definition>, wanted: Option<&Definition>) -> bool {
+    // The source has given the name to a new account.
+    if let (Definition::Account(base), Some(Definition::Account(here)), Some(Definition::Account(wanted))) =
+        (base, here, wanted)
+    {
+        return here.created == base.created && wanted.created != base.created;
+    }
+    wanted.is_none() && (matches!(kind, Kind::Account | Kind::Token | Kind::Team) || base.is_exception())
+}
+
+/// Each field as the source has it, unless only this registry has changed it. Groups count one by one. If both have changed the end,
+/// the earlier one counts. If the grants of the source would undo a revocation here, only what both allow is left.
 fn merge(base: &Account, here: &Account, wanted: &Account) -> Account {
     fn latest<T: Clone + PartialEq>(base: &T, here: &T, wanted: &T) -> T {
         if wanted == base { here } else { wanted }.clone()
     }
+
+    let expires = if here.expires == base.expires || wanted.expires == base.expires {
+        latest(&base.expires, &here.expires, &wanted.expires)
+    } else {
+        earlier_end(here.expires, wanted.expires)
+    };
+    let grants = if here.grants == base.grants || wanted.grants == base.grants {
+        latest(&base.grants, &here.grants, &wanted.grants)
+    } else {
+        let kept = common_grants(&base.grants, &wanted.grants);
+        let still_here = common_grants(&kept, &here.grants);
+        if kept.iter().all(|grant| still_here.contains(grant)) {
+            wanted.grants.clone()
+        } else {
+            common_grants(&here.grants, &wanted.grants)
+        }
+    };
 
     let mut groups = wanted.groups.clone();
     groups.retain(|group| here.groups.contains(group) || !base.groups.contains(group));
@@ -77,8 +113,8 @@ fn merge(base: &Account, here: &Account, wanted: &Account) -> Account {
         is_disabled: latest(&base.is_disabled, &here.is_disabled, &wanted.is_disabled),
         is_administrator: latest(&base.is_administrator, &here.is_administrator, &wanted.is_administrator),
         is_second_site: latest(&base.is_second_site, &here.is_second_site, &wanted.is_second_site),
-        expires: latest(&base.expires, &here.expires, &wanted.expires),
-        grants: latest(&base.grants, &here.grants, &wanted.grants),
+        expires,
+        grants,
         password: latest(&base.password, &here.password, &wanted.password),
         groups,
         ..wanted.clone()

@@ -1,6 +1,7 @@
 //! Applies the definitions that a second site gets from its source, and records what is in conflict with the objects of this registry.
 
 mod changed_here;
+mod conflicts;
 mod dependencies;
 mod objects;
 
@@ -52,6 +53,14 @@ pub(super) fn apply(
     for (key, item) in &follow.changes {
         let before = followed::get(transaction, key)?;
         let is_applied = before.as_ref().is_some_and(|before| before.is_applied);
+        // A new team with the name of a deleted one must not inherit what was made here for that.
+        if is_applied
+            && key.0 == Kind::Team
+            && before.as_ref().is_some_and(|before| before.item.bound_ids != item.bound_ids)
+        {
+            attempt(transaction, |transaction| objects::delete(transaction, entry, key))?;
+        }
+
         let base = item.received.clone().or(before.and_then(|before| before.base)).filter(|_| !is_applied);
         let conflict = Some("it was not applied yet".to_owned());
         let pending = Followed {
@@ -134,10 +143,6 @@ fn settle_all(
             let result = catch_refusal(settle(transaction, entry, &mut followed, replaces_own))?;
             if result.is_err() {
                 transaction.rollback();
-                // A token works only while all that it needs is as at the source.
-                if followed.is_applied && followed.key.0 == Kind::Token {
-                    followed.is_applied = catch_refusal(objects::delete(transaction, entry, &followed.key))?.is_err();
-                }
             }
 
             if followed.conflict.is_none() {
@@ -151,6 +156,23 @@ fn settle_all(
         if left.len() == count {
             break;
         }
+    }
+
+    for mut followed in left {
+        attempt(transaction, |transaction| conflicts::narrow(transaction, entry, &mut followed))?;
+        followed::save(transaction, &followed, false)?;
+    }
+    Ok(())
+}
+
+/// Makes a change, unless it is refused.
+fn attempt(
+    transaction: &mut Transaction<'_>,
+    change: impl FnOnce(&mut Transaction<'_>) -> Result<(), CommandError>,
+) -> Result<(), RecordsError> {
+    transaction.savepoint();
+    if catch_refusal(change(transaction))?.is_err() {
+        transaction.rollback();
     }
     Ok(())
 }

@@ -88,8 +88,8 @@ pub(super) fn delete(
             let Some(token) = records::access::tokens::get(transaction, &name)? else { return Ok(()) };
             AccessChange::DeleteToken { account: token.account, id: name }
         }
-        // A person without tokens is not offered, but may be logged in here.
-        Kind::Person | Kind::Webhook | Kind::Replication | Kind::Setting => return Ok(()),
+        Kind::Person => AccessChange::DeleteExternalUser { subject: name },
+        Kind::Webhook | Kind::Replication | Kind::Setting => return Ok(()),
     };
     access::make(transaction, entry, &deletion).map(drop)
 }

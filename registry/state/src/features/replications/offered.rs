@@ -14,7 +14,7 @@ use roadstead_protocol::resource::StoredRecord;
 /// The one kind of stored resources without a [`roadstead_protocol::gate::Rule`] that sends and deletes nothing.
 const LIMITS_PREFIX: &str = "limits/";
 
-/// All objects, except the people without tokens.
+/// All objects. Of the people whose issuer is gone, only those with tokens.
 pub fn all(records: &dyn Records) -> Result<Items, RecordsError> {
     fn keys<T>(kind: Kind, named: impl IntoIterator<Item = (String, T)>) -> impl Iterator<Item = Key> {
         named.into_iter().map(move |(name, _)| Key::of(kind, &name))
@@ -37,6 +37,15 @@ pub fn all(records: &dyn Records) -> Result<Items, RecordsError> {
     all.extend(keys(Kind::Resource, deliveries::all_stored(records)?));
     all.extend(keys(Kind::Webhook, webhooks::all(records)?));
     all.extend(keys(Kind::Replication, replications::all(records)?));
+
+    for key in scan_keys(records, Table::People, (&[], &[]), usize::MAX)? {
+        let subject = String::from_utf8_lossy(&key).into_owned();
+        if let Some(person) = people::get(records, &subject)?
+            && issuers::get(records, &person.issuer_version.issuer)?.is_some()
+        {
+            all.push(Key(Kind::Person, subject));
+        }
+    }
 
     // Each team is among them by its policy.
     let mut items = Items::new();
@@ -83,6 +92,9 @@ pub fn get(records: &dyn Records, key @ Key(kind, name): &Key) -> Result<Item, R
     }
 
     item.bounds = item.bound_ids.iter().copied().map(author).collect::<Result<_, _>>()?;
+    if *kind == Kind::Team {
+        item.bound_ids.extend(teams::get(records, name)?.map(|record| record.id));
+    }
     Ok(item)
 }
 

@@ -3,14 +3,16 @@
 use super::super::dice::{Dice, seeds};
 use super::super::replications::{claim, define, holder, manage, work};
 use super::super::retention::{put_retention, retention};
-use super::teams::{delete_team, put_robot, put_team, team_of, two_teams};
+use super::teams::{delete_team, members, put_robot, put_team, team_of, two_teams};
 use super::*;
 use crate::features::replications::offered;
 use crate::records::{followed, quotas};
+use roadstead_protocol::access::groups::Groups;
 use roadstead_protocol::access::team::{Team, TeamQuota};
-use roadstead_protocol::followed::{FollowDefinitions, Item, Items, Key, Kind, ListLacks};
+use roadstead_protocol::followed::{Definition, FollowDefinitions, Item, Items, Key, Kind, ListLacks, Person};
 use roadstead_protocol::replication::{Checkpoint, Commit, Following, Phase, ReplicationCommand};
 use roadstead_protocol::resource::ReplicationChange;
+use roadstead_protocol::retention::Mode;
 
 fn checkpoint() -> Checkpoint {
     Checkpoint { registry: "source".into(), epoch: 1, position: 1, time: Time(1) }
@@ -18,13 +20,17 @@ fn checkpoint() -> Checkpoint {
 
 fn second_site() -> World {
     let mut site = World::new();
+    begin_to_follow(&mut site);
+    site
+}
+
+fn begin_to_follow(site: &mut World) {
     site.ok(define("old", "deletions: follow, definitions: follow"));
-    site.ok(claim(&site, 1));
+    site.ok(claim(site, 1));
 
     let after = Some(Following { checkpoint: checkpoint(), phase: Phase::Following, problem: None, is_waiting: false });
     let commit = Commit { holder: holder(1), before: None, after, items: Vec::new(), synced: None, needs_sync: false };
     site.ok(work(ReplicationCommand::Commit(commit)));
-    site
 }
 
 fn definitions(world: &World) -> Items {
@@ -131,4 +137,144 @@ fn an_entry_from_before_a_revocation_does_not_undo_it() {
     site.ok(follow(&site, &source));
 
     assert!(site.run(late).unwrap_err().to_string().contains("rolled back"));
+}
+
+fn definition(world: &World, kind: Kind, name: &str) -> Option<Definition> {
+    offered::get(&world.records, &Key(kind, name.into())).unwrap().definition
+}
+
+/// The command with which a former primary gets the definitions of its second site. That had got `received` from it.
+fn go_back(primary: &World, site: &World, received: &Items) -> Command {
+    let Command::FollowDefinitions(mut command) = follow(primary, site) else { unreachable!() };
+    let mut changes: Items = std::mem::take(&mut command.changes).into_iter().collect();
+    for (key, item) in received {
+        changes.entry(key.clone()).or_default().received.clone_from(&item.definition);
+    }
+    command.changes = changes.into_iter().collect();
+    Command::FollowDefinitions(command)
+}
+
+#[test]
+fn a_conflict_over_a_team_hides_no_revocation_of_its_robots_and_policies() {
+    let mut source = two_teams();
+    let mut site = second_site();
+    site.ok(put_team("shop", team_of("olga", &["shop/**"])));
+    source.add_team_robot("olga", "shop+ci", "shop/**");
+    source.by("olga", access(put_policy("shop+guests", policy("user:bob", "shop/**", Role::Push)))).unwrap();
+    let clean_up = |more: &str| {
+        put_retention("shop+r", retention(&format!("repositories: ['shop/**'], untaggedFor: 7d, mode: Remove{more}")))
+    };
+    source.by("olga", clean_up("")).unwrap();
+    site.ok(follow(&site, &source));
+    assert!(definition(&site, Kind::Account, "shop+ci").is_some());
+
+    let quota = Some(TeamQuota { bytes: None, tags: Some(9) });
+    source.ok(put_team("shop", Team { quota, ..team_of("olga", &["shop/**"]) }));
+    let narrower = PutAccount { is_disabled: Some(true), ..robot("shop+ci", "shop/web", false) };
+    source.by("olga", access(AccessChange::PutAccount(narrower))).unwrap();
+    source.by("olga", access(put_policy("shop+guests", policy("user:bob", "shop/web", Role::Pull)))).unwrap();
+    source.by("olga", clean_up(", keep: ['v*']")).unwrap();
+    for _ in 0..3 {
+        site.ok(follow(&site, &source));
+    }
+
+    assert_eq!(definition(&site, Kind::Account, "shop+ci"), definition(&source, Kind::Account, "shop+ci"));
+    let Some(Definition::Retention(paused)) = definition(&site, Kind::Retention, "shop+r") else { panic!() };
+    assert_eq!((paused.mode, paused.keep), (Mode::Report, vec!["v*".to_owned()]));
+    let Some(Definition::Policy(guests)) = definition(&site, Kind::Policy, "shop+guests") else { panic!() };
+    let [rule] = &guests.rules[..] else { panic!("{guests:?}") };
+    assert_eq!((rule.repositories[0].as_str(), rule.allows()), ("shop/web", Role::Pull.verbs()));
+}
+
+#[test]
+fn a_person_that_the_source_has_deleted_is_deleted_here_with_the_tokens_made_here() {
+    let mut site = second_site();
+    let person = Person {
+        issuer: "corp".into(),
+        name: None,
+        groups: Groups::default(),
+        account: None,
+        seen: site.now,
+        is_suspended: false,
+        confirmed_until: None,
+    };
+    let send = |site: &mut World, changes| {
+        let Command::FollowDefinitions(command) = follow(site, &World::new()) else { unreachable!() };
+        site.ok(Command::FollowDefinitions(Box::new(FollowDefinitions { changes, ..*command })));
+    };
+
+    let key = Key(Kind::Person, "corp:pat".into());
+    let issuer =
+        (Key(Kind::Issuer, "corp".into()), Item::of(Definition::Issuer(Box::new(super::super::sessions::issuer()))));
+    send(&mut site, vec![issuer, (key.clone(), Item::of(Definition::Person(Box::new(person))))]);
+    assert!(definition(&site, Kind::Person, "corp:pat").is_some());
+    send(&mut site, vec![(key, Item::default())]);
+    assert_eq!(definition(&site, Kind::Person, "corp:pat"), None);
+}
+
+#[test]
+fn a_robot_that_the_site_has_made_for_a_team_ends_with_it_although_its_name_is_used_again() {
+    let mut source = two_teams();
+    let mut site = second_site();
+    site.ok(follow(&site, &source));
+    site.ok(put_robot("shop+own", "shop/**"));
+
+    source.ok(delete_team("shop"));
+    source.ok(put_team("shop", team_of("paul", &["shop/**"])));
+    site.ok(follow(&site, &source));
+    assert_eq!(definition(&site, Kind::Account, "shop+own"), None);
+    assert_eq!(definition(&site, Kind::Team, "shop"), definition(&source, Kind::Team, "shop"));
+}
+
+#[test]
+fn if_both_registries_have_changed_an_object_a_former_primary_has_the_revocations_of_both() {
+    let grants = |names: &[&str]| {
+        let grant = |name: &&str| Grant { repositories: name.parse().unwrap(), verbs: Role::Pull.verbs() };
+        let put = PutAccount::of("ci", AccountKind::Robot, names.len() == 3);
+        access(AccessChange::PutAccount(PutAccount { grants: Some(names.iter().map(grant).collect()), ..put }))
+    };
+    let shop = |users: &[&str], tags| {
+        let members = users.iter().map(|user| members(&format!("user:{user}"), Role::Push)).collect();
+        put_team(
+            "shop",
+            Team { members, quota: Some(TeamQuota { bytes: None, tags: Some(tags) }), ..team_of("olga", &["shop/**"]) },
+        )
+    };
+
+    let mut site = two_teams();
+    site.ok(grants(&["a", "b", "c"]));
+    site.ok(shop(&["olga", "bob"], 1));
+    site.ok(access(put_policy("guests", policy("user:bob", "open/**", Role::Pull))));
+    let received = definitions(&site);
+    let mut primary = second_site();
+    primary.ok(follow(&primary, &site));
+    primary.ok(manage("old", ReplicationChange::Detach));
+
+    primary.ok(grants(&["a", "b"]));
+    primary.ok(shop(&["olga", "bob"], 2));
+    primary.ok(put_team("bank", team_of("olga", &["bank/**"])));
+    primary.ok(access(put_policy("guests", policy("user:bob", "open/**", Role::Push))));
+    site.ok(grants(&["a", "c"]));
+    site.ok(shop(&["olga"], 1));
+    site.ok(delete_team("bank"));
+    site.ok(access(AccessChange::DeletePolicy { name: "guests".into() }));
+
+    primary.ok(manage("old", ReplicationChange::Delete));
+    begin_to_follow(&mut primary);
+    primary.ok(go_back(&primary, &site, &received));
+
+    let Some(Definition::Account(ci)) = definition(&primary, Kind::Account, "ci") else { panic!() };
+    assert_eq!(ci.grants.iter().map(|grant| grant.repositories.as_str()).collect::<Vec<_>>(), ["a"]);
+    let Some(Definition::Team(team)) = definition(&primary, Kind::Team, "shop") else { panic!() };
+    assert_eq!(team.members, [members("user:olga", Role::Push)]);
+    assert_eq!(definition(&primary, Kind::Team, "bank"), None);
+    assert_eq!(definition(&primary, Kind::Policy, "guests"), None);
+
+    site.ok(grants(&["a", "d"]));
+    primary.ok(go_back(&primary, &site, &received));
+    assert_eq!(
+        definition(&primary, Kind::Account, "ci"),
+        definition(&site, Kind::Account, "ci"),
+        "the same revocation ends it"
+    );
 }
