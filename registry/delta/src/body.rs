@@ -31,6 +31,9 @@ impl Body {
         }
         let reference = reference::tokens(excerpts, base_bytes, BaseBudget::of_piece(piece.len()).weight).ok()?;
         let target = deflate::disassemble(piece, start);
+        if target.tokens.len() > max_tokens(piece.len()) {
+            return None;
+        }
         let edits = edits::write(&target.tokens, &reference);
 
         let sections = || std::iter::once(&target.layout).chain(&edits);

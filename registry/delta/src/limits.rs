@@ -17,7 +17,7 @@ pub(crate) const MAX_PIECE_WEIGHT: usize = 3 * MIB / 2;
 
 /// The most tokens of a piece. A token takes at least one bit.
 pub(crate) fn max_tokens(piece_bytes: usize) -> usize {
-    (MAX_PIECE_WEIGHT + piece_bytes).min(8 * piece_bytes)
+    (8 * piece_bytes).min(3 * MIB)
 }
 
 /// The most bytes of all sections of a frame, after decompression.

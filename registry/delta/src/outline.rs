@@ -5,7 +5,7 @@
 use std::ops::Range;
 
 use crate::deflate::{Scanner, Start};
-use crate::limits::{MAX_PIECE_BYTES, MIN_PIECE_BYTES};
+use crate::limits::{MAX_PIECE_BYTES, MAX_PIECE_WEIGHT, MIN_PIECE_BYTES};
 use crate::samples::{Sampler, Samples};
 
 /// A span ends before the first block after its usual size, and at twice that size at the latest.
@@ -81,15 +81,17 @@ impl Outliner {
         outline
     }
 
-    fn add_span(&mut self, usual_bytes: usize) {
-        let max_weight = MAX_WEIGHT_PER_BYTE * 2 * self.usual_span_bytes;
+    /// Scans a span, which ends before the first block at `block_offset` or later.
+    fn add_span(&mut self, block_offset: usize) {
+        let max_weight = MAX_WEIGHT_PER_BYTE * self.usual_span_bytes;
         let mut scanner = Scanner::new(&self.buffer, &self.start, max_weight, &mut self.sampler);
-        scanner.scan_to_block_after(usual_bytes);
-        if scanner.is_exhausted() {
+        scanner.scan_to_block_after(block_offset);
+        if scanner.offset() < self.usual_span_bytes {
             scanner.take_rest_as_plain();
         }
         let weight = scanner.weight();
-        let (size, next_start) = scanner.stop();
+        let size = scanner.offset();
+        let next_start = scanner.next_start();
 
         let mut start = std::mem::replace(&mut self.start, next_start);
         if self.code_bytes + start.heap_bytes() > MAX_CODE_BYTES {
@@ -159,8 +161,9 @@ impl Outline {
         let mut weight = 0;
 
         for (index, span) in self.spans.iter().enumerate() {
-            let is_heavy = weight >= USUAL_PIECE_WEIGHT && bytes >= MIN_PIECE_BYTES;
-            if index == 0 || is_heavy || bytes + self.span_bytes(index) > MAX_PIECE_BYTES {
+            let is_heavy = weight >= USUAL_PIECE_WEIGHT || weight + span.weight >= MAX_PIECE_WEIGHT;
+            let is_full = bytes + self.span_bytes(index) > MAX_PIECE_BYTES;
+            if index == 0 || is_full || (is_heavy && bytes >= MIN_PIECE_BYTES) {
                 pieces.push(index);
                 bytes = 0;
                 weight = 0;
@@ -178,7 +181,7 @@ pub fn similarity(target: &Outline, bases: &[&Outline]) -> f64 {
     const MAX_LOOKUPS: usize = 16 * 1024;
 
     let is_comparable = |value: &u32| bases.iter().all(|base| base.samples.would_have(*value));
-    let comparable = || target.samples.values_in(0..target.spans.len()).filter(is_comparable);
+    let comparable = || target.samples.values_in(0..target.spans.len()).iter().copied().filter(is_comparable);
     let step = comparable().count().div_ceil(MAX_LOOKUPS).max(1);
     let values: Vec<u32> = comparable().step_by(step).collect();
 

@@ -26,7 +26,7 @@ impl Plan {
 
         let budget = BaseBudget::of_piece((target_range.end - target_range.start) as usize);
         let bases = &bases[..bases.len().min(MAX_BASES)];
-        let excerpts = selection::select(target.samples.values_in(spans).collect(), bases, budget);
+        let excerpts = selection::select(target.samples.values_in(spans).to_vec(), bases, budget);
         Plan { target_range, start, excerpts }
     }
 

@@ -1,5 +1,7 @@
 //! Samples of the tokens of a layer: the smallest values of a rolling hash. Equal stretches of two layers have equal samples.
 
+use std::ops::Range;
+
 use crate::deflate::{Sink, Token};
 
 /// Each token shifts the hash by so many bits, so the hash depends on the last 22 tokens.
@@ -25,25 +27,19 @@ pub(crate) struct Sampler {
     spans: u32,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct Sample {
     value: u32,
     span: u32,
 }
 
 impl Sink for Sampler {
-    #[inline]
-    fn token(&mut self, token: Token) {
-        self.hash = (self.hash << SHIFT).wrapping_add((token.shape() as u64 + 1).wrapping_mul(MULTIPLIER));
-        if self.hash >> DROPPED_BITS < self.bound {
-            self.add((self.hash >> DROPPED_BITS) as u32);
-        }
+    fn tokens(&mut self, tokens: &[Token]) {
+        self.roll(tokens.iter().map(|token| token.shape()));
     }
 
     fn literals(&mut self, bytes: &[u8]) {
-        for byte in bytes {
-            self.token(Token::literal(*byte));
-        }
+        self.roll(bytes.iter().map(|byte| usize::from(*byte)));
     }
 }
 
@@ -53,6 +49,18 @@ impl Sampler {
 
     pub fn new() -> Self {
         Self { hash: 0, bound: FIRST_BOUND, open: Vec::new(), closed: Vec::new(), spans: 0 }
+    }
+
+    fn roll(&mut self, shapes: impl Iterator<Item = usize>) {
+        let hash_bound = self.bound << DROPPED_BITS;
+        let mut hash = self.hash;
+        for shape in shapes {
+            hash = (hash << SHIFT).wrapping_add((shape as u64 + 1).wrapping_mul(MULTIPLIER));
+            if hash < hash_bound {
+                self.add((hash >> DROPPED_BITS) as u32);
+            }
+        }
+        self.hash = hash;
     }
 
     #[cold]
@@ -75,12 +83,14 @@ impl Sampler {
     }
 
     pub fn finish(self) -> Samples {
-        let mut by_span = self.closed;
-        by_span.shrink_to_fit();
+        let mut by_value = self.closed;
+        let by_span = by_value.iter().map(|sample| sample.value).collect();
+        let first_of = |span| by_value.partition_point(|sample| sample.span < span) as u32;
+        let first_of_span = (0..=self.spans).map(first_of).collect();
 
-        let mut by_value: Vec<u32> = (0..by_span.len() as u32).collect();
-        by_value.sort_unstable_by_key(|index| by_span[*index as usize]);
-        Samples { bound: self.bound, by_span, by_value }
+        by_value.shrink_to_fit();
+        by_value.sort_unstable_by_key(|sample| u64::from(sample.value) << 32 | u64::from(sample.span));
+        Samples { bound: self.bound, by_span, first_of_span, by_value }
     }
 }
 
@@ -88,14 +98,15 @@ impl Sampler {
 pub(crate) struct Samples {
     /// All values are below it.
     bound: u64,
-    by_span: Vec<Sample>,
-    /// Indexes into `by_span`.
-    by_value: Vec<u32>,
+    by_span: Vec<u32>,
+    /// An index into `by_span` for each span, and one for the end.
+    first_of_span: Vec<u32>,
+    by_value: Vec<Sample>,
 }
 
 impl Samples {
     pub fn heap_bytes(&self) -> usize {
-        size_of_val(&*self.by_span) + size_of_val(&*self.by_value)
+        size_of_val(&*self.by_span) + size_of_val(&*self.first_of_span) + size_of_val(&*self.by_value)
     }
 
     /// Whether a hash of this value would have become a sample.
@@ -103,16 +114,14 @@ impl Samples {
         u64::from(value) < self.bound
     }
 
-    pub fn values_in(&self, spans: std::ops::Range<usize>) -> impl Iterator<Item = u32> {
-        let first = self.by_span.partition_point(|sample| (sample.span as usize) < spans.start);
-        let samples = self.by_span[first..].iter().take_while(move |sample| (sample.span as usize) < spans.end);
-        samples.map(|sample| sample.value)
+    pub fn values_in(&self, spans: Range<usize>) -> &[u32] {
+        &self.by_span[self.first_of_span[spans.start] as usize..self.first_of_span[spans.end] as usize]
     }
 
     /// The spans that have a value, in their order.
     pub fn spans_with(&self, value: u32) -> impl Iterator<Item = usize> {
-        let first = self.by_value.partition_point(|index| self.by_span[*index as usize].value < value);
-        let samples = self.by_value[first..].iter().map(|index| self.by_span[*index as usize]);
-        samples.take_while(move |sample| sample.value == value).map(|sample| sample.span as usize)
+        let first = self.by_value.partition_point(|sample| sample.value < value);
+        let samples = self.by_value[first..].iter().take_while(move |sample| sample.value == value);
+        samples.map(|sample| sample.span as usize)
     }
 }

@@ -57,8 +57,8 @@ fn rank_spans(values: &[u32], bases: &[&Outline]) -> Vec<(Place, Vec<usize>)> {
     let mut totals = vec![0; bases.len()];
     for (base, outline) in bases.iter().enumerate() {
         for (index, value) in values.iter().enumerate() {
-            let spans: Vec<usize> = outline.samples.spans_with(*value).take(MAX_SPANS_OF_SAMPLE).collect();
-            totals[base] += usize::from(!spans.is_empty());
+            let mut spans = outline.samples.spans_with(*value).take(MAX_SPANS_OF_SAMPLE).peekable();
+            totals[base] += usize::from(spans.peek().is_some());
             for span in spans {
                 hits.entry(Place { base, span }).or_default().push(index);
             }

@@ -1,5 +1,7 @@
 //! Reads and writes bits, the least significant first (RFC 1951, section 3.1.1).
 
+use std::ops::Range;
+
 use super::Unreadable;
 
 /// The lowest `count` bits of `bits`.
@@ -89,8 +91,11 @@ impl BitWriter {
         self.pending_count = pending_count % 8;
     }
 
-    /// Writes the next `count` bits of `source`.
-    pub fn copy(&mut self, mut source: BitReader<'_>, count: usize) {
+    pub fn append(&mut self, bits: &BitString) {
+        self.copy(bits.reader(), bits.count);
+    }
+
+    fn copy(&mut self, mut source: BitReader<'_>, count: usize) {
         let end = source.position + count;
         while source.position < end {
             let step = (end - source.position).min(56) as u32;
@@ -99,9 +104,28 @@ impl BitWriter {
         }
     }
 
-    /// The bytes that were written, the last one filled with zeros.
-    pub fn finish(mut self) -> Vec<u8> {
-        self.buffer.truncate(self.position().div_ceil(8));
-        self.buffer
+    pub fn finish(mut self) -> BitString {
+        let count = self.position();
+        self.buffer.truncate(count.div_ceil(8));
+        BitString { bytes: self.buffer, count }
+    }
+}
+
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct BitString {
+    /// The last one is filled with zeros.
+    pub bytes: Vec<u8>,
+    pub count: usize,
+}
+
+impl BitString {
+    pub fn copy_of(bytes: &[u8], bits: Range<usize>) -> Self {
+        let mut writer = BitWriter::new(bits.len().div_ceil(8));
+        writer.copy(BitReader::new(bytes, bits.start), bits.len());
+        writer.finish()
+    }
+
+    pub fn reader(&self) -> BitReader<'_> {
+        BitReader::new(&self.bytes, 0)
     }
 }

@@ -1,5 +1,6 @@
 //! The Huffman codes of a block, and the meaning of their symbols (RFC 1951, sections 3.2.2, 3.2.5 and 3.2.6).
 
+use std::hint::select_unpredictable;
 use std::sync::{Arc, LazyLock};
 
 use super::Token;
@@ -96,6 +97,14 @@ pub(super) fn shapes_of(symbol: usize) -> Option<Meaning> {
     }
 }
 
+/// The shapes of a symbol, in the order of its extra bits.
+pub(super) fn each_shape(symbol: usize) -> impl Iterator<Item = usize> {
+    let shapes = shapes_of(symbol).map_or(0..0, |meaning| meaning.first..meaning.first + (1 << meaning.extra_bits));
+    shapes.map(
+        move |shape| if symbol == LONG_SYMBOL && shape + 1 == Token::ODD_LENGTH { Token::ODD_LENGTH } else { shape },
+    )
+}
+
 /// The distances of a symbol of the second code. `None` for symbols that must not occur.
 pub(super) fn distances_of(symbol: usize) -> Option<Meaning> {
     match symbol {
@@ -111,7 +120,20 @@ pub(super) fn distances_of(symbol: usize) -> Option<Meaning> {
 /// The symbol of a distance.
 #[inline]
 pub(super) fn distance_symbol(distance: usize) -> usize {
+    // The distances above 256 change their symbol only at multiples of 128.
+    static SYMBOLS: [u8; 512] = {
+        let mut symbols = [0; 512];
+        let mut index = 0;
+        while index < symbols.len() {
+            let rank = if index < 256 { index } else { (index - 256) * 128 };
+            let extra_bits = (rank | 2).ilog2() as usize - 1;
+            symbols[index] = (2 * extra_bits + (rank >> extra_bits)) as u8;
+            index += 1;
+        }
+        symbols
+    };
+
     let rank = distance - 1;
-    let extra_bits = (rank | 2).ilog2() as usize - 1;
-    2 * extra_bits + (rank >> extra_bits)
+    let index = select_unpredictable(rank < 256, rank, 256 + rank / 128);
+    usize::from(SYMBOLS[index]) % DISTANCE_SYMBOLS
 }

@@ -1,6 +1,6 @@
 //! Decodes the tokens of a block with tables.
 
-use super::bits::{BitReader, low_bits};
+use super::bits::BitReader;
 use super::code::{self, Code, END_OF_BLOCK, LONG_SYMBOL, Meaning, Word};
 use super::{Sink, Token, Unreadable};
 
@@ -9,6 +9,7 @@ use super::{Sink, Token, Unreadable};
 #[repr(align(8))]
 struct Entry {
     first: u16,
+    extra_mask: u16,
     word_bits: u8,
     /// With the extra bits.
     total_bits: u8,
@@ -32,12 +33,18 @@ enum Kind {
 impl Entry {
     fn new(word: Word, meaning: Meaning, kind: Kind) -> Self {
         let total_bits = (word.length + meaning.extra_bits) as u8;
-        Self { first: meaning.first as u16, word_bits: word.length as u8, total_bits, kind }
+        Self {
+            first: meaning.first as u16,
+            extra_mask: (1 << meaning.extra_bits) - 1,
+            word_bits: word.length as u8,
+            total_bits,
+            kind,
+        }
     }
 
     #[inline]
     fn value(self, bits: u64) -> usize {
-        usize::from(self.first) + (low_bits(bits, self.total_bits.into()) >> self.word_bits) as usize
+        usize::from(self.first) + usize::from((bits >> self.word_bits) as u16 & self.extra_mask)
     }
 }
 
@@ -75,8 +82,12 @@ impl<const SIZE: usize> Table<SIZE> {
     }
 
     #[inline]
+    fn short_entry(&self, bits: u64) -> Entry {
+        self.short[bits as usize % SIZE]
+    }
+
     fn entry(&self, bits: u64) -> Entry {
-        let entry = self.short[bits as usize % SIZE];
+        let entry = self.short_entry(bits);
         if entry.kind == Kind::Long {
             return self.long[usize::from(entry.first) + (bits >> Self::INDEX_BITS) as usize % Self::LONG_SIZE];
         }
@@ -112,11 +123,12 @@ impl SymbolDecoder {
 
 /// The most bits of a token: two code words and their extra bits.
 const MAX_TOKEN_BITS: usize = 48;
+const BATCH_TOKENS: usize = 512;
 
 #[derive(Debug)]
 pub(super) struct TokenDecoder {
-    literals: Table<1024>,
-    distances: Table<256>,
+    literals: Table<2048>,
+    distances: Table<512>,
 }
 
 /// How far [`TokenDecoder::decode`] has come.
@@ -144,52 +156,82 @@ impl TokenDecoder {
     }
 
     /// Decodes at most `max_tokens`. The reader stays before the first token that is invalid or incomplete.
-    pub fn decode(&self, source: &mut BitReader<'_>, max_tokens: usize, sink: &mut impl Sink) -> Decoded {
-        // A copy stays in registers.
-        let mut reader = *source;
-        let end_position = 8 * reader.bytes.len();
+    pub fn decode(&self, reader: &mut BitReader<'_>, max_tokens: usize, sink: &mut dyn Sink) -> Decoded {
+        let mut batch = [Token::literal(0); BATCH_TOKENS];
         let mut tokens = 0;
 
-        let end = loop {
+        loop {
+            let room = BATCH_TOKENS.min(max_tokens - tokens);
+            let count = self.decode_common(reader, &mut batch[..room]);
+            sink.tokens(&batch[..count]);
+            tokens += count;
+
             if tokens == max_tokens {
-                break Err(Unreadable::Incomplete);
+                return Decoded { tokens, end: Err(Unreadable::Incomplete) };
             }
-            let Some((token, bit_count)) = self.next(reader.peek()) else {
-                break Err(if reader.remaining() < MAX_TOKEN_BITS {
-                    Unreadable::Incomplete
-                } else {
-                    Unreadable::Invalid
-                });
-            };
-            if reader.position + bit_count > end_position {
-                break Err(Unreadable::Incomplete);
+            match self.decode_any(reader) {
+                Ok(Some(token)) => sink.tokens(&[token]),
+                end => return Decoded { tokens, end: end.map(|_| ()) },
             }
-
-            reader.position += bit_count;
-            let Some(token) = token else { break Ok(()) };
-            sink.token(token);
             tokens += 1;
-        };
-
-        *source = reader;
-        Decoded { tokens, end }
+        }
     }
 
-    /// The token at the start of `bits`, or none for the end of the block, and its number of bits.
-    #[inline]
-    fn next(&self, bits: u64) -> Option<(Option<Token>, usize)> {
+    /// Decodes tokens with short code words, which are nearly all, and returns their number. Most of the time is spent here.
+    #[inline(never)]
+    fn decode_common(&self, reader: &mut BitReader<'_>, batch: &mut [Token]) -> usize {
+        let mut position = reader.position;
+        let mut entry = self.literals.short_entry(reader.peek());
+        let mut count = 0;
+
+        // The next entry comes from the bits that are loaded already, so its lookup and the next load run at the same time.
+        while let Some(slot) = batch.get_mut(count)
+            && let Some(word) = reader.bytes.get(position / 8..position / 8 + 8).and_then(<[u8]>::first_chunk)
+        {
+            let bits = u64::from_le_bytes(*word) >> (position % 8);
+            let mut rest = bits >> entry.total_bits;
+
+            if entry.kind == Kind::Value {
+                *slot = Token::from_shape(entry.first);
+            } else {
+                let distance = self.distances.short_entry(rest);
+                if entry.kind != Kind::Length || distance.kind != Kind::Value {
+                    break;
+                }
+                *slot = Token::back_reference(entry.value(bits), distance.value(rest));
+                position += usize::from(distance.total_bits);
+                rest >>= distance.total_bits;
+            }
+
+            position += usize::from(entry.total_bits);
+            entry = self.literals.short_entry(rest);
+            count += 1;
+        }
+
+        reader.position = position;
+        count
+    }
+
+    /// The next token, or `None` for the end of the block.
+    fn decode_any(&self, reader: &mut BitReader<'_>) -> Result<Option<Token>, Unreadable> {
+        let unreadable = if reader.remaining() < MAX_TOKEN_BITS { Unreadable::Incomplete } else { Unreadable::Invalid };
+        let bits = reader.peek();
         let entry = self.literals.entry(bits);
+
         let shape = match entry.kind {
-            Kind::Value => return Some((Some(Token::literal(entry.first as u8)), entry.total_bits.into())),
-            Kind::Length => entry.value(bits),
-            Kind::LongLength => entry.value(bits) + usize::from(entry.value(bits) + 1 == Token::ODD_LENGTH),
-            Kind::EndOfBlock => return Some((None, entry.total_bits.into())),
-            Kind::Invalid | Kind::Long => return None,
+            Kind::Value => return reader.take(entry.total_bits.into()).map(|_| Some(Token::from_shape(entry.first))),
+            Kind::EndOfBlock => return reader.take(entry.total_bits.into()).map(|_| None),
+            Kind::LongLength if entry.value(bits) + 1 == Token::ODD_LENGTH => Token::ODD_LENGTH,
+            Kind::Length | Kind::LongLength => entry.value(bits),
+            Kind::Invalid | Kind::Long => return Err(unreadable),
         };
 
-        let bits = bits >> entry.total_bits;
-        let distance = self.distances.entry(bits);
-        let token = Token::back_reference(shape, distance.value(bits));
-        (distance.kind == Kind::Value).then_some((Some(token), usize::from(entry.total_bits + distance.total_bits)))
+        let rest = bits >> entry.total_bits;
+        let distance = self.distances.entry(rest);
+        if distance.kind != Kind::Value {
+            return Err(unreadable);
+        }
+        reader.take(u32::from(entry.total_bits + distance.total_bits))?;
+        Ok(Some(Token::back_reference(shape, distance.value(rest))))
     }
 }

@@ -2,7 +2,7 @@
 
 use super::Token;
 use super::bits::BitWriter;
-use super::code::{self, Code, DISTANCE_SYMBOLS, END_OF_BLOCK, LONG_SYMBOL, Word};
+use super::code::{self, Code, DISTANCE_SYMBOLS, END_OF_BLOCK, Word};
 
 #[derive(Debug, Clone, Copy, Default)]
 struct Bits {
@@ -45,9 +45,7 @@ impl TokenEncoder {
         }
         let Some(meaning) = code::shapes_of(word.symbol) else { return };
 
-        for extra in 0..1 << meaning.extra_bits {
-            let is_odd = word.symbol == LONG_SYMBOL && extra == 31;
-            let shape = if is_odd { Token::ODD_LENGTH } else { meaning.first + extra as usize };
+        for (extra, shape) in (0_u32..).zip(code::each_shape(word.symbol)) {
             self.shapes[shape] =
                 Bits { bits: word.bits | extra << word.length, count: word.length + meaning.extra_bits };
         }
@@ -66,7 +64,7 @@ impl TokenEncoder {
     pub fn encode(&self, tokens: &[Token], writer: &mut BitWriter) {
         for token in tokens {
             let shape = self.shapes[token.shape()];
-            let distance = self.distances[code::distance_symbol(token.distance()) % DISTANCE_SYMBOLS];
+            let distance = self.distances[code::distance_symbol(token.distance())];
             let extra = token.distance() as u32 - distance.first;
 
             // Literals and back references alternate unpredictably, so a mask is faster than a branch.

@@ -3,23 +3,30 @@
 //! The layout has every bit that is not a token, and says which tokens are written in which code. Each token has exactly one
 //! encoding in a code. So both together give the original bytes, and the sender has nothing to verify.
 
-use super::bits::{BitReader, BitWriter, low_bits};
+use std::ops::Range;
+
+use super::bits::{BitReader, BitString, BitWriter, low_bits};
 use super::block_header::{BlockHeader, BlockKind};
 use super::encoding::TokenEncoder;
 use super::scanner::{BLOCK_WEIGHT, Part};
 use super::start::Mode;
-use super::{Scanner, Sink, Start, Token};
+use super::{Scanner, Sink, Start, Token, header_recipe};
 use crate::DeltaError;
 use crate::limits::MAX_PIECE_WEIGHT;
 use crate::wire::{Reader, put_count, put_number};
 
 const BITS: u8 = 0;
 const BYTES: u8 = 1;
-const HEADER: u8 = 2;
-const CODED: u8 = 3;
-const CODED_TO_END: u8 = 4;
+/// Tokens in the code of the start of the piece.
+const RESUMED_BLOCK: u8 = 2;
+/// A header as it is, and tokens in its code.
+const BLOCK_WITH_HEADER: u8 = 3;
+/// The recipe of a header, and tokens in its code.
+const BLOCK_WITH_RECIPE: u8 = 4;
+/// Added to the tag of a block if its end follows the tokens.
+const ENDS: u8 = 8;
 
-const MAX_BLOCKS: usize = MAX_PIECE_WEIGHT / BLOCK_WEIGHT + 1;
+const MAX_BLOCKS: usize = MAX_PIECE_WEIGHT / BLOCK_WEIGHT + 2;
 const INVALID_PART: DeltaError = DeltaError::Damaged("the layout has an invalid part");
 
 #[derive(Debug)]
@@ -35,9 +42,8 @@ struct Recorder {
 }
 
 impl Sink for Recorder {
-    #[inline]
-    fn token(&mut self, token: Token) {
-        self.tokens.push(token);
+    fn tokens(&mut self, tokens: &[Token]) {
+        self.tokens.tokens(tokens);
     }
 
     fn literals(&mut self, bytes: &[u8]) {
@@ -57,13 +63,16 @@ pub(crate) fn disassemble(bytes: &[u8], start: &Start) -> Disassembled {
 
     let mut layout = Vec::new();
     start.write(&mut layout);
+    let mut tokens = recorder.tokens.as_slice();
     for part in recorder.parts {
-        write_part(&mut layout, part, bytes);
+        let (part_tokens, rest) = tokens.split_at(part.tokens());
+        write_part(&mut layout, part, bytes, part_tokens);
+        tokens = rest;
     }
     Disassembled { tokens: recorder.tokens, layout }
 }
 
-fn write_part(layout: &mut Vec<u8>, part: Part, bytes: &[u8]) {
+fn write_part(layout: &mut Vec<u8>, part: Part, bytes: &[u8], tokens: &[Token]) {
     match part {
         Part::Bytes(0) => {}
         Part::Bits(range) if range.is_empty() => {}
@@ -75,28 +84,33 @@ fn write_part(layout: &mut Vec<u8>, part: Part, bytes: &[u8]) {
             layout.push(BYTES);
             put_count(layout, count);
         }
-        Part::Header(range) => {
-            let mut header = BitWriter::new(range.len().div_ceil(8));
-            header.copy(BitReader::new(bytes, range.start), range.len());
-            layout.push(HEADER);
-            layout.extend(header.finish());
+        Part::Block { header, ends, .. } => {
+            let (tag, description) = describe_header(bytes, header, tokens);
+            layout.push(if ends { tag | ENDS } else { tag });
+            put_count(layout, tokens.len());
+            layout.extend(description);
         }
-        Part::Coded { tokens, ends } => {
-            layout.push(if ends { CODED_TO_END } else { CODED });
-            put_count(layout, tokens);
-        }
+    }
+}
+
+/// The tag of a block, and the shortest exact description of its header.
+fn describe_header(bytes: &[u8], bits: Range<usize>, tokens: &[Token]) -> (u8, Vec<u8>) {
+    if bits.is_empty() {
+        return (RESUMED_BLOCK, Vec::new());
+    }
+    let header = BitString::copy_of(bytes, bits);
+    match header_recipe::write(&header, tokens) {
+        Some(recipe) if recipe.len() < header.bytes.len() => (BLOCK_WITH_RECIPE, recipe),
+        _ => (BLOCK_WITH_HEADER, header.bytes),
     }
 }
 
 /// The `size` bytes of a piece.
 pub(crate) fn assemble(layout: &[u8], tokens: &[Token], size: usize) -> Result<Vec<u8>, DeltaError> {
     let mut layout = Reader::new(layout);
-    let encoder = match Start::read(&mut layout)?.mode {
-        Mode::Coded { code, .. } => Some(TokenEncoder::new(&code)),
-        _ => None,
-    };
+    let start = Start::read(&mut layout)?;
 
-    let mut assembler = Assembler { layout, tokens, encoder, blocks: 0, writer: BitWriter::new(size) };
+    let mut assembler = Assembler { layout, tokens, start, blocks: 0, writer: BitWriter::new(size) };
     while !assembler.layout.is_empty() {
         assembler.write_part()?;
     }
@@ -104,14 +118,14 @@ pub(crate) fn assemble(layout: &[u8], tokens: &[Token], size: usize) -> Result<V
     if assembler.writer.position() != 8 * size || !assembler.tokens.is_empty() {
         return Err(DeltaError::Damaged("a piece does not have its announced size"));
     }
-    Ok(assembler.writer.finish())
+    Ok(assembler.writer.finish().bytes)
 }
 
 #[derive(Debug)]
 struct Assembler<'a> {
     layout: Reader<'a>,
     tokens: &'a [Token],
-    encoder: Option<TokenEncoder>,
+    start: Start,
     blocks: usize,
     writer: BitWriter,
 }
@@ -121,10 +135,7 @@ impl<'a> Assembler<'a> {
         match self.layout.byte()? {
             BITS => self.write_bits(),
             BYTES => self.write_bytes(),
-            HEADER => self.write_header(),
-            CODED => self.write_coded(false),
-            CODED_TO_END => self.write_coded(true),
-            _ => Err(INVALID_PART),
+            tag => self.write_block(tag),
         }
     }
 
@@ -143,32 +154,40 @@ impl<'a> Assembler<'a> {
         Ok(())
     }
 
-    fn write_header(&mut self) -> Result<(), DeltaError> {
+    fn write_block(&mut self, tag: u8) -> Result<(), DeltaError> {
         self.blocks += 1;
         if self.blocks > MAX_BLOCKS {
             return Err(DeltaError::Limit("the blocks of a piece"));
         }
 
+        let tokens = self.take_tokens()?;
+        let encoder = match (tag & !ENDS, &self.start.mode) {
+            (RESUMED_BLOCK, Mode::Coded { code, .. }) => TokenEncoder::new(code),
+            (BLOCK_WITH_HEADER, _) => self.write_header()?,
+            (BLOCK_WITH_RECIPE, _) => {
+                let (header, code) = header_recipe::read(&mut self.layout, tokens)?;
+                self.writer.append(&header);
+                TokenEncoder::new(&code)
+            }
+            _ => return Err(INVALID_PART),
+        };
+
+        encoder.encode(tokens, &mut self.writer);
+        if tag & ENDS != 0 {
+            encoder.end_block(&mut self.writer);
+        }
+        Ok(())
+    }
+
+    fn write_header(&mut self) -> Result<TokenEncoder, DeltaError> {
         let mut reader = BitReader::new(self.layout.rest(), 0);
         let Ok(BlockHeader { kind: BlockKind::Coded(code), .. }) = BlockHeader::read(&mut reader) else {
             return Err(INVALID_PART);
         };
+
         let header = self.layout.bytes(reader.position.div_ceil(8))?;
-
-        self.writer.copy(BitReader::new(header, 0), reader.position);
-        self.encoder = Some(TokenEncoder::new(&code));
-        Ok(())
-    }
-
-    fn write_coded(&mut self, ends: bool) -> Result<(), DeltaError> {
-        let tokens = self.take_tokens()?;
-        let encoder = self.encoder.as_ref().ok_or(INVALID_PART)?;
-
-        encoder.encode(tokens, &mut self.writer);
-        if ends {
-            encoder.end_block(&mut self.writer);
-        }
-        Ok(())
+        self.writer.append(&BitString::copy_of(header, 0..reader.position));
+        Ok(TokenEncoder::new(&code))
     }
 
     fn take_tokens(&mut self) -> Result<&'a [Token], DeltaError> {

@@ -7,11 +7,14 @@ mod block_header;
 mod code;
 mod decoding;
 mod encoding;
+mod header_recipe;
 mod layout;
 mod member_header;
+mod optimal_code;
 mod scanner;
 mod start;
 mod token;
+mod usual_header;
 
 pub(crate) use layout::{assemble, disassemble};
 pub(crate) use scanner::{Scanner, Sink};

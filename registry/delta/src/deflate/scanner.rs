@@ -1,7 +1,6 @@
 //! Walks through a range of a layer, and reports its tokens and parts. It accepts any bytes: what is not deflate is plain.
 
 use std::ops::Range;
-use std::sync::Arc;
 
 use super::bits::BitReader;
 use super::block_header::{BlockHeader, BlockKind};
@@ -12,6 +11,7 @@ use super::{Token, Unreadable, member_header};
 
 /// The weight of a block, whose tables take about as long to build as so many tokens to decode.
 pub(super) const BLOCK_WEIGHT: usize = 512;
+const STORED_BLOCK_WEIGHT: usize = 32;
 
 /// A stretch of the input. The parts follow each other without gaps. Ranges count bits.
 #[derive(Debug, Clone)]
@@ -20,15 +20,22 @@ pub(crate) enum Part {
     Bits(Range<usize>),
     /// So many literals, a byte each.
     Bytes(usize),
-    /// The header of a block with Huffman codes.
-    Header(Range<usize>),
-    /// So many tokens in the code of the block, and then the end of the block if it `ends`.
-    Coded { tokens: usize, ends: bool },
+    /// So many tokens in a Huffman code, and the end of the block if it `ends`. The header is empty if the scan began after it.
+    Block { header: Range<usize>, tokens: usize, ends: bool },
+}
+
+impl Part {
+    pub(super) fn tokens(&self) -> usize {
+        match self {
+            Self::Bits(_) => 0,
+            Self::Bytes(tokens) | Self::Block { tokens, .. } => *tokens,
+        }
+    }
 }
 
 /// Receives what a scanner finds.
 pub(crate) trait Sink {
-    fn token(&mut self, token: Token);
+    fn tokens(&mut self, tokens: &[Token]);
 
     fn literals(&mut self, bytes: &[u8]);
 
@@ -36,9 +43,8 @@ pub(crate) trait Sink {
 }
 
 impl Sink for Vec<Token> {
-    #[inline]
-    fn token(&mut self, token: Token) {
-        self.push(token);
+    fn tokens(&mut self, tokens: &[Token]) {
+        self.extend_from_slice(tokens);
     }
 
     fn literals(&mut self, bytes: &[u8]) {
@@ -66,29 +72,29 @@ impl<'a, S: Sink> Scanner<'a, S> {
         self.weight
     }
 
-    pub fn is_exhausted(&self) -> bool {
-        self.weight >= self.max_weight
+    /// The index of the byte at which another scanner can go on.
+    pub fn offset(&self) -> usize {
+        self.reader.position / 8
     }
 
-    /// The index of the byte at which another scanner can go on, and its start.
-    pub fn stop(&self) -> (usize, Start) {
-        (self.reader.position / 8, Start { bit: (self.reader.position % 8) as u8, mode: self.mode.clone() })
+    pub fn next_start(&self) -> Start {
+        Start { bit: (self.reader.position % 8) as u8, mode: self.mode.clone() }
     }
 
-    /// Scans until it needs more bytes, or is exhausted.
+    /// Scans until it needs more bytes, or has reached its weight.
     pub fn scan(&mut self) {
         self.scan_to_block_after(usize::MAX);
     }
 
     /// Like `scan`, but also stops before the first block that begins at `offset` or later.
     pub fn scan_to_block_after(&mut self, offset: usize) {
-        while !self.is_exhausted() {
+        while self.weight < self.max_weight {
             let step = match self.mode.clone() {
                 Mode::Plain => self.plain(),
-                Mode::BlockHeader if self.reader.position / 8 >= offset => return,
+                Mode::BlockHeader if self.offset() >= offset => return,
                 Mode::BlockHeader => self.block_header(),
                 Mode::Stored { remaining, is_last } => self.stored(remaining, is_last),
-                Mode::Coded { code, is_last } => self.coded(&code, is_last),
+                Mode::Coded { code, is_last } => self.coded(0..0, &code, is_last),
             };
             match step {
                 Ok(()) => {}
@@ -116,9 +122,12 @@ impl<'a, S: Sink> Scanner<'a, S> {
     }
 
     fn block_header(&mut self) -> Result<(), Unreadable> {
-        self.weight += BLOCK_WEIGHT;
         let mut reader = self.reader;
-        let BlockHeader { is_last, kind } = BlockHeader::read(&mut reader)?;
+        let header = BlockHeader::read(&mut reader);
+        let is_stored = matches!(header, Ok(BlockHeader { kind: BlockKind::Stored { .. }, .. }));
+        self.weight += if is_stored { STORED_BLOCK_WEIGHT } else { BLOCK_WEIGHT };
+
+        let BlockHeader { is_last, kind } = header?;
         let bits = self.reader.position..reader.position;
         self.reader = reader;
 
@@ -126,13 +135,13 @@ impl<'a, S: Sink> Scanner<'a, S> {
             BlockKind::Stored { size } => {
                 self.sink.part(Part::Bits(bits));
                 self.mode = Mode::Stored { remaining: size, is_last };
+                Ok(())
             }
             BlockKind::Coded(code) => {
-                self.sink.part(Part::Header(bits));
-                self.mode = Mode::Coded { code, is_last };
+                self.mode = Mode::Coded { code: code.clone(), is_last };
+                self.coded(bits, &code, is_last)
             }
         }
-        Ok(())
     }
 
     fn stored(&mut self, remaining: u16, is_last: bool) -> Result<(), Unreadable> {
@@ -147,10 +156,11 @@ impl<'a, S: Sink> Scanner<'a, S> {
         Ok(())
     }
 
-    fn coded(&mut self, code: &Arc<Code>, is_last: bool) -> Result<(), Unreadable> {
-        let decoded = TokenDecoder::new(code).decode(&mut self.reader, self.max_weight - self.weight, self.sink);
+    fn coded(&mut self, header: Range<usize>, code: &Code, is_last: bool) -> Result<(), Unreadable> {
+        let max_tokens = self.max_weight.saturating_sub(self.weight);
+        let decoded = TokenDecoder::new(code).decode(&mut self.reader, max_tokens, self.sink);
         self.weight += decoded.tokens;
-        self.sink.part(Part::Coded { tokens: decoded.tokens, ends: decoded.end.is_ok() });
+        self.sink.part(Part::Block { header, tokens: decoded.tokens, ends: decoded.end.is_ok() });
 
         decoded.end?;
         self.end_block(is_last);

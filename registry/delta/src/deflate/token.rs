@@ -19,6 +19,11 @@ impl Token {
         Self(u32::from(byte))
     }
 
+    /// A literal whose byte is already as wide as a shape.
+    pub(super) fn from_shape(shape: u16) -> Self {
+        Self(u32::from(shape))
+    }
+
     /// A back reference. The distance wraps around into the range from 1 to `MAX_DISTANCE`.
     pub fn back_reference(shape: usize, distance: usize) -> Self {
         Self(shape as u32 | ((distance.wrapping_sub(1) % Self::MAX_DISTANCE) as u32) << 16)
@@ -37,7 +42,8 @@ impl Token {
     }
 
     /// How many bytes of uncompressed content the token stands for.
-    pub fn content_bytes(self) -> usize {
-        if self.is_literal() { 1 } else { (self.shape() - Self::FIRST_LENGTH + 3).min(258) }
+    pub fn content_bytes(self) -> i32 {
+        let length = (self.0 as i16 - Self::FIRST_LENGTH as i16 + 3).min(258);
+        if length < 3 { 1 } else { length.into() }
     }
 }

@@ -15,7 +15,7 @@ pub(super) struct Cursor {
     /// An index into the reference.
     pub index: usize,
     /// The bytes of content that were inserted and not skipped yet. Negative if the last token skipped too many.
-    lag: isize,
+    lag: i32,
     inserted: usize,
 }
 
@@ -39,13 +39,13 @@ impl Cursor {
             return;
         }
         self.inserted += 1;
-        self.lag += inserted.content_bytes() as isize;
+        self.lag += inserted.content_bytes();
 
         for token in reference[self.index..].iter().take(MAX_STEPS) {
             if self.lag <= 0 {
                 break;
             }
-            self.lag -= token.content_bytes() as isize;
+            self.lag -= token.content_bytes();
             self.index += 1;
         }
     }

@@ -2,6 +2,8 @@
 //!
 //! If content is inserted or removed, each back reference across that place gets another distance. The draft follows that: it
 //! remembers where it has put which content of the reference, and points a copied back reference to the same content as before.
+//!
+//! Positions in the content fit 32 bits, because a reference has at most 4 Mi tokens of at most 258 bytes.
 
 use std::ops::Range;
 
@@ -12,31 +14,33 @@ use crate::deflate::Token;
 const STRIDE: usize = 32;
 /// How many earlier stretches are searched for the content of a back reference.
 const MAX_STRETCHES: usize = 16;
+/// A longer insertion is new content rather than a changed number.
+const MAX_REPLACED_TOKENS: usize = 8;
 
 /// Content of the reference that is in the draft, apart from changes that keep its size.
 #[derive(Debug, Clone)]
 struct Stretch {
     /// Positions in the content of the reference.
-    content: Range<i64>,
+    content: Range<i32>,
     /// Its position in the draft minus that in the reference.
-    shift: i64,
+    shift: i32,
 }
 
 #[derive(Debug)]
 pub(super) struct Draft<'a> {
     reference: &'a [Token],
-    reference_positions: Vec<i64>,
+    reference_positions: Vec<i32>,
     tokens: Vec<Token>,
     /// The size of the content of `tokens`.
-    position: i64,
+    position: i32,
     cursor: Cursor,
     current: Stretch,
     /// The newest first.
     earlier: Vec<Stretch>,
 }
 
-fn content_bytes(tokens: &[Token]) -> i64 {
-    tokens.iter().map(|token| token.content_bytes() as i64).sum()
+fn content_bytes(tokens: &[Token]) -> i32 {
+    tokens.iter().map(|token| token.content_bytes()).sum()
 }
 
 impl<'a> Draft<'a> {
@@ -68,20 +72,19 @@ impl<'a> Draft<'a> {
         self.cursor.index
     }
 
-    pub fn insert(&mut self, inserted: &[Token]) {
-        self.insert_with(|tokens| tokens.extend_from_slice(inserted));
+    /// The literal that the next inserted token probably replaces, if the edit inserts so many.
+    pub fn replaced_literal(&self, inserted: usize) -> Option<u8> {
+        if inserted > MAX_REPLACED_TOKENS || !self.cursor.is_aligned() {
+            return None;
+        }
+        let replaced = self.reference.get(self.cursor.index).filter(|token| token.is_literal())?;
+        Some(replaced.shape() as u8)
     }
 
-    /// Inserts the tokens that `append` appends.
-    pub fn insert_with<T>(&mut self, append: impl FnOnce(&mut Vec<Token>) -> T) -> T {
-        let first = self.tokens.len();
-        let result = append(&mut self.tokens);
-
-        for token in &self.tokens[first..] {
-            self.position += token.content_bytes() as i64;
-            self.cursor.skip(*token, self.reference);
-        }
-        result
+    pub fn insert(&mut self, token: Token) {
+        self.tokens.push(token);
+        self.position += token.content_bytes();
+        self.cursor.skip(token, self.reference);
     }
 
     /// Copies tokens, which must be within the reference.
@@ -101,11 +104,11 @@ impl<'a> Draft<'a> {
         self.tokens
     }
 
-    fn reference_position(&self, index: usize) -> i64 {
+    fn reference_position(&self, index: usize) -> i32 {
         self.reference_positions[index / STRIDE] + content_bytes(&self.reference[index - index % STRIDE..index])
     }
 
-    fn enter_stretch(&mut self, content: &Range<i64>) {
+    fn enter_stretch(&mut self, content: &Range<i32>) {
         let shift = self.position - content.start;
         if shift == self.current.shift {
             self.current.content.end = content.end;
@@ -118,24 +121,24 @@ impl<'a> Draft<'a> {
     }
 
     /// Adjusts the copied back references that point before the current stretch. `position` is that of the first in the reference.
-    fn redirect(&mut self, first: usize, mut position: i64) {
+    fn redirect(&mut self, first: usize, mut position: i32) {
         let start = self.current.content.start;
         for token in &mut self.tokens[first..] {
-            if position - start >= Token::MAX_DISTANCE as i64 {
+            if position - start >= Token::MAX_DISTANCE as i32 {
                 break;
             }
 
-            let source = position - token.distance() as i64;
+            let source = position - token.distance() as i32;
             if source < start
                 && !token.is_literal()
                 && let Some(stretch) = self.earlier.iter().find(|stretch| stretch.content.contains(&source))
             {
-                let distance = token.distance() as i64 + self.current.shift - stretch.shift;
-                if (1..=Token::MAX_DISTANCE as i64).contains(&distance) {
+                let distance = token.distance() as i32 + self.current.shift - stretch.shift;
+                if (1..=Token::MAX_DISTANCE as i32).contains(&distance) {
                     *token = Token::back_reference(token.shape(), distance as usize);
                 }
             }
-            position += token.content_bytes() as i64;
+            position += token.content_bytes();
         }
     }
 }

@@ -1,4 +1,6 @@
 //! The inserted tokens of all edits, as runs of literals with a back reference after each.
+//!
+//! A literal that replaces another is written as their difference. In a program, many addresses move by the same amount.
 
 use crate::DeltaError;
 use crate::deflate::Token;
@@ -9,33 +11,34 @@ const IS_ODD: u8 = 0x80;
 
 #[derive(Debug)]
 pub(super) struct Writer<'a> {
-    sections: &'a mut [Vec<u8>; 6],
+    sections: &'a mut [Vec<u8>; 7],
     /// The number of literals since the last back reference.
     run: usize,
 }
 
 impl<'a> Writer<'a> {
-    pub fn new(sections: &'a mut [Vec<u8>; 6]) -> Self {
+    pub fn new(sections: &'a mut [Vec<u8>; 7]) -> Self {
         Self { sections, run: 0 }
     }
 
-    pub fn write(&mut self, tokens: &[Token]) {
-        let [runs, literals, lengths, high_bytes, near_bytes, far_bytes] = self.sections;
-        for token in tokens {
-            if token.is_literal() {
-                literals.push(token.shape() as u8);
-                self.run += 1;
-                continue;
+    pub fn write(&mut self, token: Token, replaced: Option<u8>) {
+        let [runs, literals, differences, lengths, high_bytes, near_bytes, far_bytes] = self.sections;
+        if token.is_literal() {
+            match replaced {
+                Some(replaced) => differences.push((token.shape() as u8).wrapping_sub(replaced)),
+                None => literals.push(token.shape() as u8),
             }
-            put_count(runs, std::mem::take(&mut self.run));
-
-            let [low, high] = (token.distance() as u16 - 1).to_le_bytes();
-            let flag = if token.shape() == Token::ODD_LENGTH { IS_ODD } else { 0 };
-            lengths.push(token.shape() as u8);
-            high_bytes.push(high | flag);
-            // Only the low bytes of near distances compress.
-            if high == 0 { near_bytes.push(low) } else { far_bytes.push(low) }
+            self.run += 1;
+            return;
         }
+        put_count(runs, std::mem::take(&mut self.run));
+
+        let [low, high] = (token.distance() as u16 - 1).to_le_bytes();
+        let flag = if token.shape() == Token::ODD_LENGTH { IS_ODD } else { 0 };
+        lengths.push(token.shape() as u8);
+        high_bytes.push(high | flag);
+        // Only the low bytes of near distances compress.
+        if high == 0 { near_bytes.push(low) } else { far_bytes.push(low) }
     }
 
     pub fn finish(self) {
@@ -46,37 +49,35 @@ impl<'a> Writer<'a> {
 
 #[derive(Debug)]
 pub(super) struct Reader<'a> {
-    sections: [wire::Reader<'a>; 6],
+    sections: [wire::Reader<'a>; 7],
     /// The number of literals before the next back reference.
     run: u64,
 }
 
 impl<'a> Reader<'a> {
-    pub fn new(mut sections: [wire::Reader<'a>; 6]) -> Result<Self, DeltaError> {
+    pub fn new(mut sections: [wire::Reader<'a>; 7]) -> Result<Self, DeltaError> {
         let [runs, ..] = &mut sections;
         let run = runs.number()?;
         Ok(Self { sections, run })
     }
 
-    /// Appends the next `count` tokens.
-    pub fn read(&mut self, count: usize, tokens: &mut Vec<Token>) -> Result<(), DeltaError> {
-        let [runs, literals, lengths, high_bytes, near_bytes, far_bytes] = &mut self.sections;
-        for _ in 0..count {
-            if self.run > 0 {
-                tokens.push(Token::literal(literals.byte()?));
-                self.run -= 1;
-                continue;
-            }
-            self.run = runs.number()?;
-
-            let length = usize::from(lengths.byte()?);
-            let flagged = high_bytes.byte()?;
-            let high = flagged & !IS_ODD;
-            let low = if high == 0 { near_bytes.byte()? } else { far_bytes.byte()? };
-
-            let shape = if flagged == high { Token::FIRST_LENGTH + length } else { Token::ODD_LENGTH };
-            tokens.push(Token::back_reference(shape, usize::from(u16::from_le_bytes([low, high])) + 1));
+    pub fn read(&mut self, replaced: Option<u8>) -> Result<Token, DeltaError> {
+        let [runs, literals, differences, lengths, high_bytes, near_bytes, far_bytes] = &mut self.sections;
+        if self.run > 0 {
+            self.run -= 1;
+            return Ok(Token::literal(match replaced {
+                Some(replaced) => differences.byte()?.wrapping_add(replaced),
+                None => literals.byte()?,
+            }));
         }
-        Ok(())
+        self.run = runs.number()?;
+
+        let length = usize::from(lengths.byte()?);
+        let flagged = high_bytes.byte()?;
+        let high = flagged & !IS_ODD;
+        let low = if high == 0 { near_bytes.byte()? } else { far_bytes.byte()? };
+
+        let shape = if flagged == high { Token::FIRST_LENGTH + length } else { Token::ODD_LENGTH };
+        Ok(Token::back_reference(shape, usize::from(u16::from_le_bytes([low, high])) + 1))
     }
 }

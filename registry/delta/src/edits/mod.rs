@@ -7,6 +7,7 @@
 mod corrections;
 mod cursor;
 mod draft;
+mod index;
 mod inserted;
 mod search;
 
@@ -16,7 +17,7 @@ use crate::DeltaError;
 use crate::deflate::Token;
 use crate::wire::{Reader, put_count, put_signed};
 
-pub(crate) type Sections = [Vec<u8>; 11];
+pub(crate) type Sections = [Vec<u8>; 12];
 
 #[derive(Debug, Clone, Copy)]
 struct Edit {
@@ -33,9 +34,10 @@ pub(crate) fn write(target: &[Token], reference: &[Token]) -> Sections {
     let mut draft = Draft::new(reference, target.len());
 
     for edit in search::edits(target, reference) {
-        let inserted = &target[draft.len()..][..edit.inserted];
-        inserted_writer.write(inserted);
-        draft.insert(inserted);
+        for token in &target[draft.len()..][..edit.inserted] {
+            inserted_writer.write(*token, draft.replaced_literal(edit.inserted));
+            draft.insert(*token);
+        }
 
         put_count(insert_counts, edit.inserted);
         put_count(copy_counts, edit.copied);
@@ -60,7 +62,9 @@ pub(crate) fn apply(sections: &Sections, reference: &[Token], max_tokens: usize)
 
     while !insert_counts.is_empty() {
         let inserted = insert_counts.count(max_tokens - draft.len(), TOKENS)?;
-        draft.insert_with(|tokens| inserted_reader.read(inserted, tokens))?;
+        for _ in 0..inserted {
+            draft.insert(inserted_reader.read(draft.replaced_literal(inserted))?);
+        }
 
         let copied = copy_counts.count(max_tokens - draft.len(), TOKENS)?;
         if copied > 0 {
