@@ -10,13 +10,14 @@ use super::bits::BitString;
 use super::block_header::{BlockHeader, BlockKind};
 use super::code::{self, Code, DISTANCE_SYMBOLS, END_OF_BLOCK, LITERAL_SYMBOLS, MAX_CODE_BITS};
 use super::optimal_code::{Ties, optimal_lengths};
-use super::usual_header::usual_header;
+use super::usual_header::{Style, usual_header};
 use crate::DeltaError;
 use crate::wire::{Reader, put_count};
 
 const IS_LAST: u8 = 1;
 const LEAF_FIRST: u8 = 2;
-const FROM_FIRST_WINDOW: u8 = 4;
+const LISTS_ALL: u8 = 4;
+const FROM_FIRST_WINDOW: u8 = 8;
 
 /// `klauspost/compress` derives a code from so many bytes, and keeps it for the following ones while it suits them.
 const WINDOW_BYTES: i32 = 65535;
@@ -30,15 +31,16 @@ pub(super) fn write(header: &BitString, tokens: &[Token]) -> Option<Vec<u8>> {
         return None;
     };
     let lengths = [code.literals.as_slice(), &code.distances].concat();
-    let is_exact = |flags: &u8| usual_header(is_last, &code, ties(*flags)) == *header;
-    let tie_flags: Vec<u8> = [0, LEAF_FIRST].into_iter().filter(is_exact).collect();
+    let is_exact = |flags: &u8| usual_header(is_last, &code, style(*flags)) == *header;
+    let exact_styles = |listing: u8| [listing, listing | LEAF_FIRST].into_iter().filter(is_exact).collect::<Vec<u8>>();
+    let styles = [0, LISTS_ALL].into_iter().map(exact_styles).find(|styles| !styles.is_empty())?;
 
     let mut recipes = Vec::new();
-    for window_flag in [0, FROM_FIRST_WINDOW].into_iter().filter(|_| !tie_flags.is_empty()) {
+    for window_flag in [0, FROM_FIRST_WINDOW] {
         let frequencies = Frequencies::of(window(window_flag, tokens));
-        for tie_flag in &tie_flags {
-            let mut recipe = vec![u8::from(is_last) | tie_flag | window_flag];
-            write_differences(&mut recipe, &frequencies.best_lengths(ties(*tie_flag)), &lengths);
+        for style_flags in &styles {
+            let mut recipe = vec![u8::from(is_last) | style_flags | window_flag];
+            write_differences(&mut recipe, &frequencies.best_lengths(style(*style_flags).ties), &lengths);
             if recipe.len() == SHORTEST_RECIPE {
                 return Some(recipe);
             }
@@ -65,7 +67,7 @@ fn write_differences(recipe: &mut Vec<u8>, predicted: &[u8], lengths: &[u8]) {
 pub(super) fn read(recipe: &mut Reader<'_>, tokens: &[Token]) -> Result<(BitString, Code), DeltaError> {
     const INVALID: DeltaError = DeltaError::Damaged("a block has an invalid code");
     let flags = recipe.byte()?;
-    let mut lengths = Frequencies::of(window(flags, tokens)).best_lengths(ties(flags));
+    let mut lengths = Frequencies::of(window(flags, tokens)).best_lengths(style(flags).ties);
 
     let mut symbol = 0;
     for _ in 0..recipe.count(lengths.len(), "the differences of a code")? {
@@ -77,11 +79,12 @@ pub(super) fn read(recipe: &mut Reader<'_>, tokens: &[Token]) -> Result<(BitStri
 
     let (literals, distances) = lengths.split_at(LITERAL_SYMBOLS);
     let code = Code::new(literals, distances).ok_or(INVALID)?;
-    Ok((usual_header(flags & IS_LAST != 0, &code, ties(flags)), code))
+    Ok((usual_header(flags & IS_LAST != 0, &code, style(flags)), code))
 }
 
-fn ties(flags: u8) -> Ties {
-    if flags & LEAF_FIRST == 0 { Ties::PairFirst } else { Ties::LeafFirst }
+fn style(flags: u8) -> Style {
+    let ties = if flags & LEAF_FIRST == 0 { Ties::PairFirst } else { Ties::LeafFirst };
+    Style { ties, lists_all: flags & LISTS_ALL != 0 }
 }
 
 /// The tokens from which the code is derived.

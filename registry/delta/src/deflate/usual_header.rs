@@ -19,16 +19,24 @@ struct HeaderSymbol {
     extra_bits: u32,
 }
 
-pub(super) fn usual_header(is_last: bool, code: &Code, ties: Ties) -> BitString {
-    let literals = without_trailing_zeros(&code.literals, 257);
-    let distances = without_trailing_zeros(&code.distances, 1);
+/// How encoders differ in writing a header.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Style {
+    pub ties: Ties,
+    /// Older versions of `klauspost/compress` list the length of every valid symbol.
+    pub lists_all: bool,
+}
+
+pub(super) fn usual_header(is_last: bool, code: &Code, style: Style) -> BitString {
+    let literals = without_trailing_zeros(&code.literals, if style.lists_all { 286 } else { 257 });
+    let distances = without_trailing_zeros(&code.distances, if style.lists_all { 30 } else { 1 });
     let symbols = header_symbols(&[literals, distances].concat());
 
     let mut frequencies = [0; HEADER_SYMBOLS];
     for symbol in &symbols {
         frequencies[symbol.symbol] += 1;
     }
-    let header_lengths = optimal_lengths(&frequencies, MAX_HEADER_CODE_BITS, ties);
+    let header_lengths = optimal_lengths(&frequencies, MAX_HEADER_CODE_BITS, style.ties);
     let ordered_lengths = HEADER_CODE_ORDER.map(|symbol| header_lengths[symbol]);
     let ordered_lengths = without_trailing_zeros(&ordered_lengths, 4);
 
