@@ -1264,6 +1264,16 @@ spec:
                       minLength: 1
                       pattern: ^[a-z0-9]([-.a-z0-9]*[a-z0-9])?$
                       type: string
+                    deltas:
+                      description: "Whether an upstream that is a Roadstead sends only what has changed in a layer. Defaults to `auto`: it does on a slow link."
+                      enum:
+                      - auto
+                      - always
+                      - never
+                      - Auto
+                      - Always
+                      - Never
+                      type: string
                     fresh:
                       description: How long a tag is served without a check at the upstream. Defaults to `5m`.
                       type: string

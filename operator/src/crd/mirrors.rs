@@ -8,6 +8,7 @@ use super::no_value::Nullable;
 use crate::crd::quantity;
 use roadstead_api::mirrors::{MirrorBody, RouteBody, SourceBody, TagsBody};
 use roadstead_config::input::quantities::{format_bytes, parse_bytes};
+use roadstead_protocol::delta::Deltas;
 
 /// A pull-through cache of another registry. Durations are written as `90s`, `5m`, `7d` or `forever`.
 #[derive(JsonSchema, Clone, Debug, Default, Deserialize, Serialize, PartialEq)]
@@ -54,6 +55,9 @@ pub struct Mirror {
     /// The most bytes to store, such as `500Gi`. Defaults to no limit.
     #[serde(default, skip_serializing_if = "Nullable::is_absent")]
     pub bytes: Nullable<String>,
+    /// Whether an upstream that is a Roadstead sends only what has changed in a layer. Defaults to `auto`: it does on a slow link.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub deltas: Option<Deltas>,
     /// Makes it a group, which has only `hosts` besides. The first route that matches a name decides which repository answers.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<Route>,
@@ -124,7 +128,20 @@ impl Mirror {
     /// The definition as the server reads it.
     pub fn body(&self) -> MirrorBody {
         let Self {
-            name, from, aliases, hosts, repositories, fresh, tags, stale, vanished, unused, bytes, routes, ..
+            name,
+            from,
+            aliases,
+            hosts,
+            repositories,
+            fresh,
+            tags,
+            stale,
+            vanished,
+            unused,
+            bytes,
+            deltas,
+            routes,
+            ..
         } = self.clone();
         let source = |Source { url, ca, realms, public }| SourceBody { url, ca, realms, public };
         let rule = |Tags { pattern, repositories, fresh }| TagsBody { pattern, repositories, fresh };
@@ -145,6 +162,7 @@ impl Mirror {
             }),
             unused: unused.value().cloned(),
             bytes: bytes.value().cloned().map(size_for_server),
+            deltas: deltas.unwrap_or_default(),
             routes: routes
                 .into_iter()
                 .map(|Route { repositories, into }| RouteBody { repositories, into: into.value().cloned() })

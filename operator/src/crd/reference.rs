@@ -13,7 +13,7 @@ Each kind but Registry has `spec.registry`: the name of its Registry in the same
 Each status has `observedGeneration`, the generation of the spec that it describes, and the `conditions` `Ready`, `Reconciling` and `Stalled`. A Registry has [more conditions](conditions.md).
 
 Sizes are written as in Kubernetes (`1.5Gi`, `10G`) or as on the command line (`10GiB`, `500MB`), and durations as `90m`, `7d` or `2 weeks`.
-Roles, verbs, `anonymous`, `count`, `featureLevel`, `format`, `mode`, `orderBy`, `severity`, `unscanned` and `vanished` may begin with a capital or with a small letter.
+Roles, verbs, `anonymous`, `count`, `deltas`, `featureLevel`, `format`, `mode`, `orderBy`, `severity`, `unscanned` and `vanished` may begin with a capital or with a small letter.
 The operator refuses a [condition without a value](cli.md#conditions-without-a-value).
 ";
 

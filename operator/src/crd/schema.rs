@@ -7,10 +7,11 @@ use serde_json::{Value, json};
 const MAX_DESCRIPTION_DEPTH: usize = 3;
 
 /// Fields whose words are accepted with a capital and with a small first letter, since the kinds differ in that. Their types have aliases.
-const WORD_FIELDS: [&str; 14] = [
+const WORD_FIELDS: [&str; 15] = [
     "allow",
     "anonymous",
     "count",
+    "deltas",
     "deny",
     "featureLevel",
     "format",

@@ -21,6 +21,7 @@ pub(crate) use groups::parse_prefix;
 use roadstead_config::input::document::{Definition, InKubernetes, not_null};
 use roadstead_config::input::{pem, quantities};
 use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::delta::{Deltas, Savings};
 use roadstead_protocol::mirror::{
     DOCKER_HUB, MAX_MIRROR_BYTES, Mirror, MirrorSource, MirrorStatus, TagFreshness, Vanished,
 };
@@ -113,6 +114,9 @@ pub struct MirrorBody {
     /// The most bytes, such as `500Gi`. The default is no limit.
     #[serde(skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub bytes: Option<String>,
+    /// Whether an upstream that is a Roadstead sends only what has changed in a layer. With `auto`, the default, it does on a slow link.
+    #[serde(skip_serializing_if = "Deltas::is_auto")]
+    pub deltas: Deltas,
     /// Makes it a group: at its `hosts`, the first route that matches a name decides which repository answers.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<RouteBody>,
@@ -179,6 +183,9 @@ pub struct NamedMirror {
     pub misses: u64,
     pub served_bytes: u64,
     pub upstream_bytes: u64,
+    /// What deltas have saved.
+    #[serde(default, skip_serializing_if = "Savings::is_empty")]
+    pub savings: Savings,
     /// The pull limits that upstreams have announced.
     pub limits: Vec<LimitBody>,
 }
@@ -220,6 +227,7 @@ impl NamedMirror {
             misses: usage.traffic.misses,
             served_bytes: usage.traffic.served_bytes,
             upstream_bytes: usage.traffic.upstream_bytes,
+            savings: usage.savings,
             limits: limits.map(|(url, seen)| LimitBody { url, remaining: seen.remaining, limit: seen.limit }).collect(),
         }
     }
@@ -312,6 +320,7 @@ impl MirrorBody {
             vanished: Some(mirror.vanished),
             unused: Some(duration(mirror.unused)),
             bytes: mirror.bytes.map(quantities::format_bytes),
+            deltas: mirror.deltas,
             routes: Vec::new(),
         }
     }
@@ -370,6 +379,7 @@ impl MirrorBody {
             unused: duration("unused", self.unused.as_deref().unwrap_or(DEFAULT_UNUSED))?,
             bytes: self.bytes.as_ref().map(size).transpose()?,
             routes: self.parse_routes()?,
+            deltas: self.deltas,
         };
 
         if mirror.unused.is_some_and(|unused| unused < MIN_UNUSED_MS) {

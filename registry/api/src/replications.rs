@@ -14,6 +14,7 @@ use crate::retention::{repository_patterns, tag_patterns};
 use roadstead_config::input::document::{Definition, InKubernetes, not_null};
 use roadstead_config::input::quantities::{format_bytes, format_milliseconds, parse_bytes, parse_milliseconds};
 use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::delta::Deltas;
 use roadstead_protocol::mirror::MirrorSource;
 use roadstead_protocol::replication::{Difference, Replication, Task};
 use roadstead_types::message;
@@ -110,6 +111,10 @@ pub struct ReplicationBody {
     /// The most bytes a second for all copies together, such as `20Mi`. The default is no limit.
     #[serde(default, skip_serializing_if = "Option::is_none", deserialize_with = "not_null")]
     pub bandwidth: Option<String>,
+    /// Whether a Roadstead in `from` sends only what has changed in a layer. With `auto`, the default, it does on a slow link, and if
+    /// `bandwidth` is set.
+    #[serde(default, skip_serializing_if = "Deltas::is_auto")]
+    pub deltas: Deltas,
 }
 
 impl Definition for ReplicationBody {
@@ -237,6 +242,14 @@ impl ReplicationBody {
             .naming(["pushes", "onMiss"]));
         }
 
+        if is_outbound && self.deltas == Deltas::Always {
+            return Err(message!(
+                "a replication with `to` pushes whole layers; let the other registry pull with `from`",
+                "設定 `to` 的複寫會推送完整的映像層；請改由另一個 registry 以 `from` 拉取"
+            )
+            .in_field("deltas"));
+        }
+
         let remote = SourceBody { url, ca, realms, public: false }.parse_at(if is_outbound { "to" } else { "from" });
         let interval = self.interval.as_deref().unwrap_or(DEFAULT_INTERVAL);
         if self.into.as_ref().is_some_and(|prefix| prefix.trim().trim_matches('/').is_empty()) {
@@ -267,6 +280,7 @@ impl ReplicationBody {
                 },
             )?,
             bandwidth: self.bandwidth.as_deref().map(parse_bandwidth).transpose()?,
+            deltas: self.deltas,
         };
 
         if replication.follows_definitions {
@@ -292,6 +306,7 @@ impl ReplicationBody {
             on_miss: if replication.fetches_misses { OnMiss::Fetch } else { OnMiss::Refuse },
             interval: Some(format_milliseconds(replication.interval_ms)),
             bandwidth: replication.bandwidth.map(format_bytes),
+            deltas: replication.deltas,
         }
     }
 }

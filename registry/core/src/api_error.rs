@@ -145,4 +145,8 @@ pub enum ActionError {
     PageSize,
     #[error("a push may have at most {MAX_TAG_PARAMETERS} tags")]
     TooManyTags,
+    #[error("a delta needs ?digest=<digest>, one to four times &base=<digest>, and optionally &offset=<bytes>")]
+    Delta,
+    #[error("a probe needs ?bytes=<number>, at most 4194304")]
+    Probe,
 }

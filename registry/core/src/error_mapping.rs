@@ -112,9 +112,11 @@ impl From<ActionError> for ApiError {
             ActionError::Parameter(ParameterError::Name(error)) => ActionError::Name(error).into(),
             ActionError::Parameter(ParameterError::Digest(error)) => ActionError::Digest(error).into(),
             ActionError::Parameter(ParameterError::Tag(error)) => ActionError::TagUnknown(error).into(),
-            ActionError::PageSize | ActionError::TagMissing | ActionError::Parameter(_) => {
-                new(bad, Code::Unsupported, &error)
-            }
+            ActionError::PageSize
+            | ActionError::TagMissing
+            | ActionError::Delta
+            | ActionError::Probe
+            | ActionError::Parameter(_) => new(bad, Code::Unsupported, &error),
             ActionError::TooManyTags => new(StatusCode::URI_TOO_LONG, Code::ManifestInvalid, &error),
         }
     }

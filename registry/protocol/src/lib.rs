@@ -12,6 +12,7 @@ pub mod command;
 mod content;
 pub mod copy_error;
 pub mod delivery;
+pub mod delta;
 pub mod failure;
 pub mod feature_level;
 pub mod followed;

@@ -11,6 +11,7 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::delta::{Deltas, Savings};
 use crate::feature_level::DRAFT_LEVEL;
 use crate::permission::pattern::{Pattern, matches_any, matches_glob};
 pub use commands::{
@@ -66,6 +67,8 @@ pub struct Mirror {
     /// With these it is a group, which has only `hosts` besides.
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub routes: Vec<GroupRoute>,
+    #[serde(default, skip_serializing_if = "Deltas::is_auto")]
+    pub deltas: Deltas,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -224,6 +227,8 @@ pub struct MirrorUsage {
     pub manifests: u64,
     pub evicted_bytes: u64,
     pub traffic: MirrorTraffic,
+    #[serde(default, skip_serializing_if = "Savings::is_empty")]
+    pub savings: Savings,
 }
 
 /// Splits a repository into the name of the mirror that it would belong to, and its name in the upstream.

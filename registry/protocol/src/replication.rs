@@ -11,6 +11,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
+use crate::delta::{Deltas, Savings};
 use crate::mirror::MirrorSource;
 use crate::permission::caller::Caller;
 use crate::permission::pattern::{Pattern, matches_any, matches_glob};
@@ -55,6 +56,8 @@ pub struct Replication {
     /// See [`crate::followed`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub follows_definitions: bool,
+    #[serde(default, skip_serializing_if = "Deltas::is_auto")]
+    pub deltas: Deltas,
 }
 
 impl Replication {
@@ -169,6 +172,10 @@ pub enum ReplicationCommand {
         name: String,
         blob: String,
         id: Option<String>,
+    },
+    AddSavings {
+        name: String,
+        savings: Savings,
     },
 }
 

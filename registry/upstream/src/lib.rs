@@ -11,6 +11,7 @@ mod challenge;
 pub mod content;
 pub mod copy;
 pub mod credentials;
+pub mod deltas;
 mod error;
 mod error_response;
 mod harbor;
@@ -40,6 +41,7 @@ use reqwest::{Response, Url};
 use tokio::time::Instant;
 
 use challenge::Challenge;
+use deltas::link::Link;
 pub use error::{Reason, UpstreamError, request_error};
 use headers::{has_registry_headers, has_type};
 pub use lists::referrers_tag;
@@ -86,6 +88,7 @@ pub struct Upstream {
     last_refusal: Mutex<Option<Instant>>,
     /// Are sent with each request for content.
     pub headers: HeaderMap,
+    pub link: Link,
 }
 
 impl Upstream {
@@ -101,7 +104,15 @@ impl Upstream {
         root.set_path(&format!("{before}/v2/"));
         let login = Login::new(&root, source, &network);
         let transport = Transport::new(network, source.ca.clone(), observer);
-        Ok(Self { root, prefix, transport, login, last_refusal: Mutex::default(), headers: HeaderMap::new() })
+        Ok(Self {
+            root,
+            prefix,
+            transport,
+            login,
+            last_refusal: Mutex::default(),
+            headers: HeaderMap::new(),
+            link: Link::default(),
+        })
     }
 
     /// Whether credentials are configured for a repository of this upstream.

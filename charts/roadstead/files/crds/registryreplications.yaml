@@ -71,6 +71,18 @@ spec:
                 - keep
                 - follow
                 type: string
+              deltas:
+                description: |-
+                  Whether a Roadstead in `from` sends only what has changed in a layer. With `auto`, the default, it does on a slow link, and if
+                  `bandwidth` is set.
+                enum:
+                - auto
+                - always
+                - never
+                - Auto
+                - Always
+                - Never
+                type: string
               from:
                 description: The registry to copy from.
                 properties:

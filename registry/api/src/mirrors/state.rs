@@ -63,6 +63,7 @@ mod tests {
     use super::*;
     use crate::mirrors::{LimitBody, MirrorBody, SourceBody};
     use crate::resource::ConnectionTest;
+    use roadstead_protocol::delta::Savings;
 
     fn mirror() -> NamedMirror {
         NamedMirror {
@@ -77,6 +78,7 @@ mod tests {
             misses: 0,
             served_bytes: 0,
             upstream_bytes: 0,
+            savings: Savings::default(),
             limits: Vec::new(),
         }
     }

@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use super::ReplicationBody;
 use crate::health::{Health, State};
 use roadstead_config::input::quantities::{format_milliseconds, parse_milliseconds};
+use roadstead_protocol::delta::Savings;
 use roadstead_protocol::followed::Lack;
 use roadstead_protocol::replication::{Backlog, Coverage, Difference, Phase, ReplicationRecord, TagCounts, Task};
 use roadstead_types::message;
@@ -53,6 +54,9 @@ pub struct NamedReplication {
     /// The log position of the source up to which its events are copied.
     pub position: Option<u64>,
     pub backlog: Backlog,
+    /// What deltas have saved since its creation.
+    #[serde(default, skip_serializing_if = "Savings::is_empty")]
+    pub savings: Savings,
     /// The tasks that were requested, and have not ended.
     pub pending: Vec<Task>,
     /// How far the running tasks have come, a few seconds ago. A manifest that arrives before its tag counts as copied.
@@ -143,6 +147,7 @@ impl NamedReplication {
             lag_seconds: record.lag_seconds(now),
             position: record.following.as_ref().map(|following| following.checkpoint.position),
             backlog: record.lease_at(now).map(|lease| lease.backlog).unwrap_or_default(),
+            savings: record.savings,
             synced: record.synced.map(rfc3339),
             pending: record.requests.keys().copied().collect(),
             running: record.lease_at(now).map(|lease| lease.running.clone()).unwrap_or_default(),

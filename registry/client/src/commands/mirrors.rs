@@ -87,6 +87,9 @@ impl ResourceCommands for Mirrors {
             &["STORED", "HITS", "MISSES", "SERVED", "DOWNLOADED", "PULLS LEFT"],
             mirrors.iter().map(row),
         );
+        for NamedMirror { name, savings, .. } in mirrors.iter().filter(|mirror| !mirror.savings.is_empty()) {
+            print_line(&format!("deltas of {name}: {savings}"));
+        }
     }
 
     fn print_applied(mirror: &NamedMirror) {

@@ -90,6 +90,9 @@ impl ResourceCommands for Replications {
         };
 
         print_rows(["NAME", "COPIES", "STATE", "LAG", "LAST COMPARISON", "PROBLEM"], all.iter().map(row));
+        for NamedReplication { name, savings, .. } in all.iter().filter(|named| !named.savings.is_empty()) {
+            print_line(&format!("deltas of {name}: {savings}"));
+        }
     }
 
     fn print_applied(NamedReplication { name, definition, state, warnings, .. }: &NamedReplication) {

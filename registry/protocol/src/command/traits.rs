@@ -263,7 +263,7 @@ fn of_access(change: &AccessChange) -> Traits {
             row("put_mirror", MIRRORS_LEVEL, Registry)
                 .with_content(certificates + 128 * items)
                 .raised_if(mirror.is_group(), RELEASE_0_3_LEVEL)
-                .raised_if(mirror.vanished == Vanished::Recent, DRAFT_LEVEL)
+                .raised_if(mirror.vanished == Vanished::Recent || !mirror.deltas.is_auto(), DRAFT_LEVEL)
         }
         AccessChange::DeleteMirror { .. } => row("delete_mirror", MIRRORS_LEVEL, Registry),
         AccessChange::PutTeam { team, .. } => row("put_team", DRAFT_LEVEL, Caller)
@@ -297,7 +297,7 @@ fn of_resource_change(change: &ResourceChange) -> Traits {
         ResourceChange::DeleteResource { .. } => row("delete_resource", RELEASE_0_3_LEVEL, Caller),
         ResourceChange::Replication { change, .. } => match change {
             ReplicationChange::Put(replication) => row("put_replication", RELEASE_0_3_LEVEL, Caller)
-                .raised_if(replication.follows_definitions, DRAFT_LEVEL),
+                .raised_if(replication.follows_definitions || !replication.deltas.is_auto(), DRAFT_LEVEL),
             ReplicationChange::Delete => row("delete_replication", RELEASE_0_3_LEVEL, Caller),
             ReplicationChange::Request { .. } | ReplicationChange::AcceptSource | ReplicationChange::Detach => {
                 row("run_replication", RELEASE_0_3_LEVEL, Caller)
@@ -327,6 +327,7 @@ fn of_replication(command: &ReplicationCommand) -> Traits {
         ReplicationCommand::AddMiss { .. } => row("add_miss", RELEASE_0_3_LEVEL, Registry),
         ReplicationCommand::SettleMiss { .. } => row("settle_miss", RELEASE_0_3_LEVEL, Registry),
         ReplicationCommand::SetUpload { .. } => row("set_upload", RELEASE_0_3_LEVEL, Registry),
+        ReplicationCommand::AddSavings { .. } => row("add_replication_savings", DRAFT_LEVEL, Registry).adding_data(),
     }
 }
 
@@ -343,7 +344,8 @@ fn tells_order_or_coverage(command: &ReplicationCommand) -> bool {
         ReplicationCommand::Claim { .. }
         | ReplicationCommand::AddMiss { .. }
         | ReplicationCommand::SettleMiss { .. }
-        | ReplicationCommand::SetUpload { .. } => false,
+        | ReplicationCommand::SetUpload { .. }
+        | ReplicationCommand::AddSavings { .. } => false,
     }
 }
 
@@ -426,6 +428,7 @@ fn of_mirror(command: &MirrorCommand) -> Traits {
         MirrorCommand::ReleaseFill { .. } => row("release_fill", MIRRORS_LEVEL, Registry),
         MirrorCommand::Evict { .. } => row("evict", MIRRORS_LEVEL, Index),
         MirrorCommand::AddTraffic { .. } => row("add_traffic", MIRRORS_LEVEL, Registry).adding_data(),
+        MirrorCommand::AddSavings { .. } => row("add_mirror_savings", DRAFT_LEVEL, Registry).adding_data(),
         MirrorCommand::SetLimit { .. } => row("set_limit", MIRRORS_LEVEL, Registry),
     }
 }

@@ -5,6 +5,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{MirrorTraffic, PullLimit};
 use crate::content::{HashState, PutManifest};
+use crate::delta::Savings;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -45,6 +46,10 @@ pub enum MirrorCommand {
     AddTraffic {
         mirror: String,
         traffic: MirrorTraffic,
+    },
+    AddSavings {
+        mirror: String,
+        savings: Savings,
     },
     /// Records the pull limit of the upstream at `url`.
     SetLimit {

@@ -7,6 +7,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use super::{Checkpoint, Replication};
+use crate::delta::Savings;
 use crate::gate::GateRefusal;
 use crate::lease::{Held, Term};
 use crate::permission::pattern::Pattern;
@@ -68,6 +69,9 @@ pub struct ReplicationRecord {
     /// `None` if it follows no definitions, or has not got all of them yet.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub definitions: Option<DefinitionsProgress>,
+    /// Since its creation.
+    #[serde(default, skip_serializing_if = "Savings::is_empty")]
+    pub savings: Savings,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
@@ -218,6 +222,7 @@ impl ReplicationRecord {
             failed_syncs: 0,
             misses: 0,
             definitions: None,
+            savings: Savings { sent_bytes: 0, restored_bytes: 0 },
         }
     }
 

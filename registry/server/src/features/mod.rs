@@ -7,6 +7,7 @@ mod activity;
 pub(crate) mod audit;
 pub(crate) mod backups;
 pub(crate) mod cluster;
+pub mod deltas;
 pub(crate) mod encryption;
 pub(crate) mod events;
 mod exceptions;

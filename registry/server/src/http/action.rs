@@ -20,6 +20,7 @@ use roadstead_core::push::upload_id::RawUploadId;
 use roadstead_types::digest::{Algorithm, Digest};
 use roadstead_types::reference::{Reference, Tag, TagError};
 use roadstead_types::repository_name::RepositoryName;
+use roadstead_upstream::deltas::DeltaRequest;
 pub use slash_redirect::corrected_path;
 
 /// What a client requests.
@@ -63,6 +64,10 @@ pub enum Action {
     /// `GET /v2/<name>/_roadstead/tags/history?tag=`: an extension, under a name that the specification reserves for
     /// extensions.
     TagHistory { repository: RepositoryName, tag: Tag, page: PageRequest },
+    /// `GET /v2/<name>/_roadstead/blobs/delta?digest=&base=&offset=`.
+    GetDelta { repository: RepositoryName, request: DeltaRequest },
+    /// `GET /v2/<name>/_roadstead/blobs/probe?bytes=`.
+    ProbeLink { repository: RepositoryName, bytes: u64 },
     /// `GET /v2/<name>/referrers/<digest>`.
     ListReferrers { repository: RepositoryName, subject: Digest, artifact_type: Option<String>, page: PageRequest },
 }
@@ -98,6 +103,8 @@ enum Route<'a> {
     Manifest(&'a [String], &'a str),
     Tags(&'a [String]),
     History(&'a [String]),
+    Delta(&'a [String]),
+    Probe(&'a [String]),
     Referrers(&'a [String], &'a str),
 }
 
@@ -123,6 +130,8 @@ macro_rules! repository_of {
             | Action::DeleteTag { repository, .. }
             | Action::ListTags { repository, .. }
             | Action::TagHistory { repository, .. }
+            | Action::GetDelta { repository, .. }
+            | Action::ProbeLink { repository, .. }
             | Action::ListReferrers { repository, .. } => Some(repository),
         }
     };
@@ -173,6 +182,7 @@ impl Action {
             Self::GetBlob { digest, .. }
             | Self::DeleteBlob { digest, .. }
             | Self::FinishUpload { digest, .. }
+            | Self::GetDelta { request: DeltaRequest { digest, .. }, .. }
             | Self::DeleteManifest { digest, .. }
             | Self::StartUpload { start: UploadStart::Whole { digest } | UploadStart::Mount { digest, .. }, .. }
             | Self::ListReferrers { subject: digest, .. } => Some(digest.to_string()),
@@ -187,6 +197,7 @@ impl Action {
             | Self::CheckVersion
             | Self::ListRepositories { .. }
             | Self::StartUpload { .. }
+            | Self::ProbeLink { .. }
             | Self::ListTags { .. } => None,
         }
     }
@@ -234,6 +245,8 @@ impl Action {
                 | Self::GetManifest { .. }
                 | Self::ListTags { .. }
                 | Self::TagHistory { .. }
+                | Self::GetDelta { .. }
+                | Self::ProbeLink { .. }
                 | Self::ListReferrers { .. }
         )
     }
@@ -255,10 +268,11 @@ fn route(segments: &[String]) -> Result<Route<'_>, ActionError> {
     if let [name @ .., extension, component, module] = segments
         && extension == "_roadstead"
     {
-        return if component == "tags" && module == "history" {
-            Ok(Route::History(name))
-        } else {
-            Err(ActionError::Route)
+        return match (component.as_str(), module.as_str()) {
+            ("tags", "history") => Ok(Route::History(name)),
+            ("blobs", "delta") => Ok(Route::Delta(name)),
+            ("blobs", "probe") => Ok(Route::Probe(name)),
+            _ => Err(ActionError::Route),
         };
     }
     match segments {
@@ -335,6 +349,13 @@ fn build(method: &Method, route: &Route<'_>, parameters: &Parameters) -> Result<
                 parameters.first("tag").ok_or(ActionError::TagMissing)?.parse().map_err(ActionError::TagUnknown)?;
             Ok(Action::TagHistory { repository, tag, page: parameters.page()? })
         }
+        Route::Delta(name) if get => {
+            Ok(Action::GetDelta { repository: repository(name)?, request: parameters.delta()? })
+        }
+        Route::Probe(name) if get => {
+            Ok(Action::ProbeLink { repository: repository(name)?, bytes: parameters.probe_bytes()? })
+        }
+        Route::Delta(_) | Route::Probe(_) => Err(ActionError::Method { allow: "GET" }),
         Route::Referrers(name, subject) if get || head => Ok(Action::ListReferrers {
             repository: repository(name)?,
             subject: subject.parse()?,

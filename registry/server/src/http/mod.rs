@@ -14,6 +14,7 @@ mod catalog;
 mod client_address;
 mod conditions;
 mod cors;
+mod deltas;
 mod dns_rebinding;
 mod download;
 mod drain_body;

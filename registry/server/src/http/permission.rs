@@ -31,6 +31,8 @@ pub const fn required_permission(action: &Action) -> RequiredPermission<'_> {
         | Action::GetManifest { repository, .. }
         | Action::ListTags { repository, .. }
         | Action::TagHistory { repository, .. }
+        | Action::GetDelta { repository, .. }
+        | Action::ProbeLink { repository, .. }
         | Action::ListReferrers { repository, .. } => RequiredPermission::On(Verb::Pull, repository),
         Action::StartUpload { repository, .. }
         | Action::UploadStatus { repository, .. }

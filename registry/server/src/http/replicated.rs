@@ -42,8 +42,13 @@ pub fn refuse_own(call: &HandlerContext, sender: &HeaderValue) -> Result<(), Api
 
 /// A replication cannot read a restricted repository, since its copy would not be restricted. `HEAD` stays open, for pushing.
 pub async fn refuse_restricted(call: &HandlerContext, sender: &HeaderValue, action: &Action) -> Result<(), ApiError> {
-    let is_head = matches!(action, Action::GetManifest { head: true, .. } | Action::GetBlob { head: true, .. });
-    let Some(repository) = action.pulled_repository().filter(|_| !is_head) else { return Ok(()) };
+    let copied = match action {
+        Action::GetManifest { head: true, .. } | Action::GetBlob { head: true, .. } => None,
+        Action::GetDelta { repository, .. } => Some(repository),
+        _ => action.pulled_repository(),
+    };
+    let Some(repository) = copied else { return Ok(()) };
+
     let index = &call.context.app.index;
     let query = GetRestriction { repository: repository.clone() };
     if sender == COMMAND_MARK || split_mirror(repository).is_none() || index.query(query).await?.is_none() {

@@ -8,6 +8,7 @@ use http::{Request, Response};
 
 use super::paced_body::LargeTransfers;
 use super::{Body, handle, starting_up_response};
+use crate::features::deltas::sender::DeltaSender;
 use crate::features::limits::clients::Clients;
 use crate::features::mirrors::Mirrors;
 use crate::features::replications::Replicator;
@@ -25,6 +26,7 @@ pub struct Services {
     pub app: Arc<App>,
     pub mirrors: Arc<Mirrors>,
     pub replications: Replicator,
+    pub(super) deltas: Arc<DeltaSender>,
     pub(super) clients: Arc<Clients>,
     pub(super) dominance: Dominance,
     pub(super) transfers: LargeTransfers,
@@ -38,11 +40,13 @@ impl Services {
         let replications =
             Replicator::new(&app, &network, metrics).context("could not set up the metrics of replications")?;
         let mirrors = Mirrors::open(Arc::clone(&app), network, metrics).await?;
+        let deltas = DeltaSender::new(&app, metrics).context("could not set up the metrics of deltas")?;
         let clients = Clients::start(&app.index).await?;
         Ok(Arc::new(Self {
             app,
             mirrors,
             replications,
+            deltas,
             clients,
             dominance: Dominance::default(),
             transfers: LargeTransfers::default(),

@@ -28,7 +28,12 @@ pub(super) fn apply(
         MirrorCommand::FinishFill(finish) => fills::finish(transaction, entry, finish),
         MirrorCommand::ReleaseFill { lease, discard } => fills::release(transaction, entry, lease, *discard),
         MirrorCommand::Evict { mirror } => eviction::evict(transaction, entry, mirror),
-        MirrorCommand::AddTraffic { mirror, traffic } => usage::add_traffic(transaction, mirror, traffic),
+        MirrorCommand::AddTraffic { mirror, traffic } => {
+            usage::count(transaction, mirror, |usage| usage.traffic.add(traffic))
+        }
+        MirrorCommand::AddSavings { mirror, savings } => {
+            usage::count(transaction, mirror, |usage| usage.savings.add(*savings))
+        }
         MirrorCommand::SetLimit { mirror, url, limit } => definitions::set_limit(transaction, mirror, url, *limit),
     }
 }

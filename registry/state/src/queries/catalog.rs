@@ -10,7 +10,7 @@ use roadstead_protocol::rpc::messages::{EncodedQuery, Fault};
 use roadstead_protocol::rpc::server::{decode_call, encode_answer};
 use roadstead_protocol::scan::queries as scan;
 use roadstead_protocol::{
-    browse, changes, delivery, followed, gate, image_list, mirror, notes, preload, query, replication, resource,
+    browse, changes, delivery, delta, followed, gate, image_list, mirror, notes, preload, query, replication, resource,
     retention, space, statistics, uses, webhook, worker,
 };
 
@@ -87,6 +87,7 @@ queries! {
         uses::GetImageUsage,
     ]
     others: [
+        delta::FindBases,
         browse::ListRepositoryDetails,
         browse::SearchImages,
         changes::CheckUndo,

@@ -11,6 +11,7 @@ pub mod catalog;
 mod changes;
 mod content;
 mod deletion_plan;
+mod delta_bases;
 mod gates;
 mod image_list;
 mod image_summary;

@@ -32,6 +32,10 @@ pub trait Source: Sync {
     }
     /// The bytes from an offset on. The target verifies them.
     async fn blob(&self, digest: Digest, size: Option<u64>, offset: u64) -> CopyResult<BlobStream>;
+    /// This source for the blobs of one manifest, if their place in it matters, as for deltas.
+    fn for_manifest(&self, _manifest: &Bytes) -> Option<Box<dyn Source + Send + '_>> {
+        None
+    }
     /// Succeeds if the repository has the blob.
     async fn confirm_blob(&self, digest: Digest) -> CopyResult {
         self.blob(digest, None, 0).await.map(drop)
@@ -140,7 +144,9 @@ impl<'c> Copier<'c> {
                 None => self.source.manifest(digest).await?,
             };
 
-            let lost = match self.parts(&manifest.parsed.parts, depth).await {
+            let of_manifest = self.source.for_manifest(&manifest.bytes);
+            let blobs = of_manifest.as_deref().map_or(self.source, |source| source);
+            let lost = match self.parts_from(blobs, &manifest.parsed.parts, depth).await {
                 // A source that has just deleted the image lacks its parts too.
                 Err(lost @ CopyError::Lost(_)) if self.target.may_be_sparse() => {
                     if is_new {
@@ -163,7 +169,16 @@ impl<'c> Copier<'c> {
 
     /// If the source lacks a part, and the target may take the manifest anyway, it copies the others before it fails.
     pub fn parts(&self, parts: &ManifestParts, depth: usize) -> BoxFuture<'_, CopyResult> {
-        let blob = move |digest, size| self.target.put_blob(self.source, digest, size);
+        self.parts_from(self.source, parts, depth)
+    }
+
+    fn parts_from<'p>(
+        &'p self,
+        source: &'p dyn Source,
+        parts: &ManifestParts,
+        depth: usize,
+    ) -> BoxFuture<'p, CopyResult> {
+        let blob = move |digest, size| self.target.put_blob(source, digest, size);
         let mut steps = Vec::new();
         for (&digest, &size) in &parts.blobs {
             // An image index can list a manifest without its media type.

@@ -1,13 +1,13 @@
 //! What all transfers of a replication or an import share: their number, their bandwidth, and the pause that a source has asked for.
 
-use std::collections::HashMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError, Weak};
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use tokio::sync::{OwnedMutexGuard, Semaphore, SemaphorePermit};
 use tokio::time::{Instant, sleep_until};
 
+use super::locks::KeyedLocks;
 use crate::UpstreamError;
 use roadstead_protocol::replication::Backlog;
 
@@ -30,7 +30,7 @@ pub struct Limits {
     /// When the received bytes will be within the bandwidth.
     paid: Mutex<Instant>,
     paused_until: Mutex<Option<Instant>>,
-    locks: Mutex<HashMap<String, Weak<tokio::sync::Mutex<()>>>>,
+    locks: KeyedLocks<String>,
 }
 
 /// Counts the bytes of a blob as waiting.
@@ -58,7 +58,7 @@ impl Limits {
             waiting_bytes: AtomicU64::new(0),
             paid: Mutex::new(Instant::now()),
             paused_until: Mutex::default(),
-            locks: Mutex::default(),
+            locks: KeyedLocks::default(),
         }
     }
 
@@ -117,14 +117,7 @@ impl Limits {
 
     /// Waits until no other transfer has this key.
     pub async fn lock(&self, key: String) -> OwnedMutexGuard<()> {
-        let lock = {
-            let mut locks = self.locks.lock().unwrap_or_else(PoisonError::into_inner);
-            locks.retain(|_, lock| lock.strong_count() > 0);
-            let lock = locks.get(&key).and_then(Weak::upgrade).unwrap_or_default();
-            locks.insert(key, Arc::downgrade(&lock));
-            lock
-        };
-        lock.lock_owned().await
+        self.locks.lock(key).await
     }
 }
 

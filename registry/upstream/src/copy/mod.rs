@@ -4,6 +4,7 @@
 pub mod copier;
 pub mod items;
 pub mod limits;
+pub mod locks;
 pub mod tally;
 
 /// How many pushed blobs can be mounted.

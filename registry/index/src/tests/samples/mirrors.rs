@@ -10,12 +10,14 @@ use crate::raft::types::StoredEntry;
 use crate::state::query::Query;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::{Command, HashState, ManifestPart, PutManifest, RaiseLevel};
+use roadstead_protocol::delta::{Deltas, Savings};
 use roadstead_protocol::feature_level::MIRRORS_LEVEL;
 use roadstead_protocol::mirror::{
     CacheFillLease, CacheFillState, CheckTag, ClaimFill, FetchedManifest, FinishFill, GetCacheFill, GetRestriction,
     ListMirrors, Mirror, MirrorCommand, MirrorManagedBy, MirrorSource, MirrorTraffic, PullLimit, RecordFill,
     TagAtUpstream, TagFreshness, Vanished,
 };
+use roadstead_protocol::replication::ReplicationCommand;
 use roadstead_types::checksum::Checksums;
 use roadstead_types::digest::{Algorithm, Digest};
 use roadstead_types::repository_name::RepositoryName;
@@ -46,6 +48,7 @@ fn definitions() -> Vec<AccessChange> {
         vanished: Vanished::Follow,
         unused: Some(2000),
         bytes: Some(3000),
+        deltas: Deltas::Auto,
     });
     let gone = Box::new(Mirror { aliases: Vec::new(), hosts: Vec::new(), ..*mirror.clone() });
     vec![
@@ -116,6 +119,24 @@ pub fn mirror_commands() -> Vec<Command> {
 fn the_record_of_fetched_attachments_stays_readable() {
     let record = MirrorCommand::RecordAttachments { repository: repository(), digest: Digest::of(b"image") };
     check("command-record_attachments", &Command::Mirror(Box::new(record)));
+}
+
+#[test]
+fn the_choice_of_deltas_and_their_savings_stay_readable() {
+    let Some(AccessChange::PutMirror { name, mut mirror, managed_by }) = definitions().into_iter().next() else {
+        panic!("the first definition is a mirror")
+    };
+    mirror.deltas = Deltas::Never;
+    check(
+        "command-put_mirror-deltas",
+        &Command::Access(Box::new(AccessChange::PutMirror { name, mirror, managed_by })),
+    );
+
+    let savings = Savings { sent_bytes: 26, restored_bytes: 223 };
+    let of_mirror = MirrorCommand::AddSavings { mirror: "docker.io".into(), savings };
+    check("command-add_mirror_savings", &Command::Mirror(Box::new(of_mirror)));
+    let of_replication = ReplicationCommand::AddSavings { name: "primary".into(), savings };
+    check("command-add_replication_savings", &Command::Replication(Box::new(of_replication)));
 }
 
 #[test]

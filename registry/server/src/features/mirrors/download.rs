@@ -70,6 +70,7 @@ impl Download<'_> {
             result = Box::pin(self.receive_all(hash)) => result,
             never = self.renew() => match never {},
         };
+        self.transfer.repository.report_savings().await;
         let Err(Abort { error, discard }) = result else { return Ok(()) };
         tracing::info!(repository = %self.lease.repository, digest = %self.lease.digest, %error, "a download has ended early");
         self.transfer.release(&self.lease, discard).await;

@@ -1,7 +1,7 @@
 //! The form of a mirror in the web UI.
 
 use crate::web::documents::fields::Input::{Flag, OneOf, Rows, Text, Words};
-use crate::web::documents::fields::{CA, Choice, Field, REALMS, by_default, choice, field, rare};
+use crate::web::documents::fields::{CA, Choice, DELTAS, Field, REALMS, by_default, choice, field, rare};
 use crate::web::documents::resource_form::{Introduction, Preset, ResourceForm};
 use roadstead_api::mirrors::{DEFAULT_FRESH, DEFAULT_UNUSED, FOREVER, MirrorBody, Mirrors};
 use roadstead_api::text::{Translated, translated};
@@ -34,6 +34,7 @@ impl ResourceForm for Mirrors {
         rare("stale", "If the upstream fails, keep serving tags for", "上游故障時繼續提供標籤多久", Text("7d"))
             .default_value(FOREVER),
         rare("vanished", "If the upstream deletes a tag", "上游刪除標籤時", OneOf(VANISHED)),
+        DELTAS,
         rare("aliases", "Other host names of the upstream", "上游的其他主機名稱", Words("registry.example.com:5000")),
         rare(
             "hosts",

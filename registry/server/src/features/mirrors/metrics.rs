@@ -9,6 +9,7 @@ use prometheus::proto::MetricFamily;
 use prometheus::{IntCounter, IntCounterVec, IntGauge, IntGaugeVec};
 use roadstead_config::metrics;
 
+use crate::features::deltas::receiver::SavingsCounter;
 use roadstead_protocol::mirror::{GroupRoute, MirrorTraffic};
 
 /// How a request for a manifest or a blob was answered.
@@ -41,6 +42,8 @@ metrics! {
         upstream_requests: IntCounterVec = "roadstead_mirror_upstream_requests_total" ["mirror", "status"],
         /// Bytes of manifests and blobs from upstreams.
         upstream_bytes: IntCounterVec = "roadstead_mirror_upstream_bytes_total" ["mirror"],
+        /// Bytes of deltas that upstreams have `sent`, and of the layers that were `restored` from them.
+        delta_bytes: IntCounterVec = "roadstead_mirror_delta_bytes_total" ["mirror", "kind"],
         /// Pulls that an upstream still allows.
         limit_remaining: IntGaugeVec = "roadstead_mirror_limit_remaining" ["mirror", "upstream"],
         /// Blobs that are being downloaded.
@@ -61,6 +64,7 @@ pub struct MirrorCounters {
     served_bytes: IntCounter,
     pub(super) upstream_bytes: IntCounter,
     pub(super) downloads: IntGauge,
+    pub(super) savings: SavingsCounter,
 }
 
 impl MirrorMetrics {
@@ -73,6 +77,7 @@ impl MirrorMetrics {
             served_bytes: self.served_bytes.with_label_values(&[mirror]),
             upstream_bytes: self.upstream_bytes.with_label_values(&[mirror]),
             downloads: self.downloads.with_label_values(&[mirror]),
+            savings: SavingsCounter::new(&self.delta_bytes, mirror),
         }
     }
 

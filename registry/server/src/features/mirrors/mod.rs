@@ -128,6 +128,13 @@ impl MirroredRepository {
     async fn submit(&self, command: MirrorCommand) -> Result<Outcome, IndexError> {
         self.app().index.submit(self.caller.as_deref(), Command::Mirror(Box::new(command))).await
     }
+
+    /// A report that fails is lost, like that of the traffic.
+    async fn report_savings(&self) {
+        if let Some(savings) = self.mirror.counters.savings.take_unreported() {
+            drop(self.submit(MirrorCommand::AddSavings { mirror: self.mirror.defined.name.clone(), savings }).await);
+        }
+    }
 }
 
 impl Mirrors {

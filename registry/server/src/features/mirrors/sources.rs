@@ -101,6 +101,15 @@ impl Sources {
         self.0.iter().all(|source| source.state().breaker.is_open())
     }
 
+    /// The upstream that a download would try first.
+    pub fn first_working(&self) -> Option<&Source> {
+        self.0.iter().find(|source| !source.state().breaker.is_open())
+    }
+
+    pub fn count_received(&self, url: &str, bytes: usize) {
+        self.0.iter().filter(|source| source.url == url).for_each(|source| source.upstream.link.count(bytes));
+    }
+
     pub fn is_last(&self, source: &Source) -> bool {
         self.0.last().is_some_and(|last| std::ptr::eq(last, source))
     }
@@ -139,6 +148,7 @@ impl Sources {
     /// Remembers that the upstream with this URL has sent wrong bytes for a blob. Others are then tried first.
     pub fn record_wrong_blob(&self, url: &str, digest: Digest) {
         for source in self.0.iter().filter(|source| source.url == url) {
+            source.upstream.link.distrust(digest);
             let mut state = source.state();
             state.wrong_blobs.push_front(digest);
             state.wrong_blobs.truncate(MAX_WRONG_BLOBS);

@@ -1,7 +1,9 @@
 //! The form of a replication in the web UI.
 
 use crate::web::documents::fields::Input::{OneOf, Text};
-use crate::web::documents::fields::{CA, Choice, Field, REALMS, REPOSITORIES, TAGS, by_default, choice, field, rare};
+use crate::web::documents::fields::{
+    CA, Choice, DELTAS, Field, REALMS, REPOSITORIES, TAGS, by_default, choice, field, rare,
+};
 use crate::web::documents::resource_form::{Introduction, Preset, ResourceForm};
 use roadstead_api::replications::{DEFAULT_INTERVAL, ReplicationBody, Replications};
 use roadstead_api::text::translated;
@@ -46,6 +48,7 @@ impl ResourceForm for Replications {
             .default_value(DEFAULT_INTERVAL),
         rare("bandwidth", "Bandwidth limit, in bytes per second", "頻寬上限（每秒位元組數）", Text("20Mi"))
             .default_text("no limit", "沒有上限"),
+        DELTAS,
         Field {
             key: "from.realms",
             label: translated("Copying: other hosts that may get the account", "複製時：可取得帳號的其他主機"),

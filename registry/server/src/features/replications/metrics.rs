@@ -3,6 +3,7 @@
 use prometheus::{IntCounter, IntCounterVec, IntGaugeVec};
 use roadstead_config::metrics;
 
+use crate::features::deltas::receiver::SavingsCounter;
 use roadstead_protocol::replication::{Phase, ReplicationRecord};
 use roadstead_types::time::Time;
 
@@ -10,6 +11,8 @@ metrics! {
     pub struct Metrics {
         /// Bytes of blobs that this process has `copied`, or `passed` to a client.
         bytes: IntCounterVec = "roadstead_replication_bytes_total" ["replication", "outcome"],
+        /// Bytes of deltas that were `sent` to this process, and of the layers that it has `restored` from them.
+        delta_bytes: IntCounterVec = "roadstead_replication_delta_bytes_total" ["replication", "kind"],
         /// What the last task has found missing, or could not see.
         missing: IntGaugeVec = "roadstead_replication_missing_tags" ["replication"],
         /// Time since the target last had all that the source had.
@@ -28,6 +31,10 @@ metrics! {
 impl Metrics {
     pub fn bytes(&self, name: &str, outcome: &str) -> IntCounter {
         self.bytes.with_label_values(&[name, outcome])
+    }
+
+    pub fn savings(&self, name: &str) -> SavingsCounter {
+        SavingsCounter::new(&self.delta_bytes, name)
     }
 
     pub fn show(&self, records: &[(String, ReplicationRecord)], now: Time) {

@@ -34,6 +34,7 @@ use prometheus::{IntCounter, Registry};
 use roadstead_memory_cache::Cache;
 use roadstead_upstream::copy::REMEMBERED_BLOBS;
 
+use crate::features::deltas::receiver::{NewImage, SavingsCounter};
 use metrics::Metrics;
 use roadstead_core::app::App;
 use roadstead_core::request_context::RequestContext;
@@ -46,7 +47,7 @@ use roadstead_protocol::replication::{
 };
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest::Manifest;
-use roadstead_types::reference::Reference;
+use roadstead_types::reference::{Reference, Tag};
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_upstream::Upstream;
 use roadstead_upstream::copy::limits::Limits;
@@ -86,10 +87,11 @@ pub struct ActiveReplication {
     pub remote: Upstream,
     pub passed_bytes: IntCounter,
     copied_bytes: IntCounter,
+    savings: SavingsCounter,
     revision: u64,
     context: RequestContext,
     network: Arc<Network>,
-    limits: Limits,
+    limits: Arc<Limits>,
     /// For pushes: a repository of the target that has each blob.
     places: Cache<Digest, String>,
     /// For pushes: whether the target is a Roadstead.
@@ -109,6 +111,8 @@ pub struct ReplicatedRepository {
     /// Its name at the source.
     pub path: String,
     has_referrers_api: Arc<OnceLock<bool>>,
+    /// The image that is being copied.
+    image: NewImage,
 }
 
 const CEDED_REASON: &str = "another replication fills this repository, by its `into`";
@@ -173,6 +177,7 @@ impl Replicator {
             remote: source::connect(&record.replication, &self.network, &self.app.index).ok()?,
             passed_bytes: self.metrics.bytes(name, "passed"),
             copied_bytes: self.metrics.bytes(name, "copied"),
+            savings: self.metrics.savings(name),
             revision: record.revision,
             context: RequestContext::internal(Arc::clone(&self.app), subject_of(name)),
             network: Arc::clone(&self.network),
@@ -181,7 +186,7 @@ impl Replicator {
             chunk_limit: AtomicU64::new(0),
             ceded: ArcSwap::default(),
             definitions: followed::Follower::default(),
-            limits: Limits::new(record.replication.bandwidth),
+            limits: Arc::new(Limits::new(record.replication.bandwidth)),
         }))
     }
 
@@ -211,6 +216,7 @@ impl ActiveReplication {
             name: name.clone(),
             path,
             has_referrers_api: Arc::default(),
+            image: NewImage::default(),
         })
     }
 
@@ -223,9 +229,21 @@ impl ActiveReplication {
     async fn submit(&self, command: ReplicationCommand) -> Result<(), IndexError> {
         Box::pin(self.context.submit(Command::Replication(Box::new(command)))).await.map(drop)
     }
+
+    /// A report that fails is lost: statistics are no reason to fail a copy.
+    async fn report_savings(&self) {
+        if let Some(savings) = self.savings.take_unreported() {
+            drop(self.submit(ReplicationCommand::AddSavings { name: self.name.clone(), savings }).await);
+        }
+    }
 }
 
 impl ReplicatedRepository {
+    /// This repository as the source of an image that is going to get a tag.
+    fn for_tag(&self, tag: Option<&Tag>) -> Self {
+        Self { image: NewImage { tag: tag.cloned(), ..NewImage::default() }, ..self.clone() }
+    }
+
     /// Has a manifest copied next, and before the replication finishes.
     pub async fn add_miss(&self, reference: &Reference, digest: Digest) -> Result<(), IndexError> {
         let tag = if let Reference::Tag(tag) = reference { Some(tag.clone()) } else { None };

@@ -65,7 +65,9 @@ impl Pass {
             .active
             .repository(&item.repository)
             .ok_or_else(|| CopyError::Unusable("the source has sent a repository that was not requested".into()))?;
-        Copier::new(&repository, &self.target(&repository)).manifest(item.digest, None, 0).await
+        Copier::new(&repository.for_tag(item.tag.as_ref()), &self.target(&repository))
+            .manifest(item.digest, None, 0)
+            .await
     }
 
     /// Copies the manifests of the items with all their parts. Referrers are items of their own.

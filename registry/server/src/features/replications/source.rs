@@ -10,9 +10,11 @@ use futures::{StreamExt, stream};
 use http::{HeaderValue, Method, StatusCode};
 
 use super::{ReplicatedRepository, own_mark};
+use crate::features::deltas::receiver::{LocalReceiver, NewImage};
 use roadstead_index::Index;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::copy_error::{CopyError, CopyResult};
+use roadstead_protocol::delta::{Deltas, Layer};
 use roadstead_protocol::replication::Replication;
 use roadstead_types::digest::Digest;
 use roadstead_types::message;
@@ -22,6 +24,7 @@ use roadstead_upstream::Identity::Account;
 use roadstead_upstream::api::DownloadedManifest;
 use roadstead_upstream::content::Content;
 use roadstead_upstream::copy::copier::{BlobStream, Source};
+use roadstead_upstream::deltas::download::{DeltaDownload, Origin};
 use roadstead_upstream::headers::content_range;
 use roadstead_upstream::transport::Network;
 use roadstead_upstream::{REPLICATION_HEADER, Upstream, UpstreamError};
@@ -107,6 +110,22 @@ impl ReplicatedRepository {
         self.active.limits.patiently(request).await.map_err(|error| convert("manifest", &reference, &error))
     }
 
+    fn delta_download(&self, layer: Layer) -> DeltaDownload {
+        let active = &self.active;
+        let receiver = LocalReceiver {
+            app: Arc::clone(&active.context.app),
+            repository: self.name.clone(),
+            image: self.image.clone(),
+            savings: active.savings.clone(),
+            downloaded: active.copied_bytes.clone(),
+            limits: Some(Arc::clone(&active.limits)),
+        };
+
+        let Replication { deltas, bandwidth, .. } = active.replication;
+        let deltas = if deltas.is_auto() && bandwidth.is_some() { Deltas::Always } else { deltas };
+        DeltaDownload::new(Arc::new(receiver), layer, deltas)
+    }
+
     async fn request_blob(&self, method: Method, digest: Digest, offset: u64) -> CopyResult<reqwest::Response> {
         let range = HeaderValue::try_from(format!("bytes={offset}-")).ok().filter(|_| offset > 0);
         let request = || self.active.remote.blob(method.clone(), &self.path, &digest, range.clone(), Account);
@@ -135,10 +154,15 @@ impl Source for ReplicatedRepository {
     }
 
     async fn blob(&self, digest: Digest, size: Option<u64>, offset: u64) -> CopyResult<BlobStream> {
-        let mut download = Download { repository: self.clone(), digest, size, offset, response: None };
+        let delta = self.delta_download(Layer { digest, size: size.unwrap_or(0) });
+        let mut download = Download { repository: self.clone(), digest, size, offset, delta, response: None };
         download.request().await?;
         let next = |mut download: Download| async move { Ok(download.next().await?.map(|bytes| (bytes, download))) };
         Ok(stream::try_unfold(download, next).boxed())
+    }
+
+    fn for_manifest(&self, manifest: &Bytes) -> Option<Box<dyn Source + Send + '_>> {
+        Some(Box::new(Self { image: NewImage { manifest: manifest.clone(), ..self.image.clone() }, ..self.clone() }))
     }
 
     async fn confirm_blob(&self, digest: Digest) -> CopyResult {
@@ -153,12 +177,22 @@ struct Download {
     size: Option<u64>,
     /// Of the next byte.
     offset: u64,
-    /// With the bytes to skip, if the source has ignored the range. `None` if nothing is left.
+    delta: DeltaDownload,
+    /// With the bytes to skip, if the source has ignored the range. `None` while a delta runs, or if nothing is left.
     response: Option<(Content, u64)>,
 }
 
 impl Download {
     async fn request(&mut self) -> CopyResult {
+        self.response = None;
+        let ReplicatedRepository { active, path, .. } = &self.repository;
+        let origin = Origin { upstream: &active.remote, repository: path, identity: Account };
+        let delta = tokio::sync::Mutex::new(&mut self.delta);
+        let opened = active.limits.patiently(|| async { delta.lock().await.open(origin, self.offset).await }).await;
+        if opened.map_err(|error| convert("blob", self.digest, &error))? {
+            return Ok(());
+        }
+
         let response = self.repository.request_blob(Method::GET, self.digest, self.offset).await?;
         let skipped = self.offset.saturating_sub(content_range(&response).map_or(0, |(start, _)| start));
         self.response = (response.status() != StatusCode::RANGE_NOT_SATISFIABLE)
@@ -168,9 +202,23 @@ impl Download {
 
     async fn next(&mut self) -> CopyResult<Option<Bytes>> {
         let mut failures = 0;
-        while let Some((content, skipped)) = &mut self.response {
+        loop {
+            if self.delta.is_running() {
+                match self.delta.next().await {
+                    Some(bytes) => {
+                        self.offset += bytes.len() as u64;
+                        return Ok(Some(bytes));
+                    }
+                    None if Some(self.offset) == self.size => break,
+                    None => self.request().await?,
+                }
+                continue;
+            }
+
+            let Some((content, skipped)) = &mut self.response else { break };
             match content.chunk().await {
                 Ok(Some(chunk)) => {
+                    self.repository.active.remote.link.count(chunk.len());
                     self.repository.active.copied_bytes.inc_by(chunk.len() as u64);
                     self.repository.active.limits.throttle(chunk.len()).await;
 

@@ -287,7 +287,8 @@ impl<'p> RepositoryPass<'p> {
     async fn image(&self, digest: Digest, downloaded: Option<DownloadedManifest>, waiting: &[Tag]) -> CopyResult {
         let repository = self.target.repository;
         let tolerated = self.pass.tolerated();
-        let image = Copier::new(repository, &self.target).image(digest, downloaded, tolerated).await?;
+        let image =
+            Copier::new(&repository.for_tag(waiting.last()), &self.target).image(digest, downloaded, tolerated).await?;
         self.pass.add_gaps(&repository.name, &image).await?;
         self.visited.lock().unwrap_or_else(PoisonError::into_inner).extend(&image.manifests);
 

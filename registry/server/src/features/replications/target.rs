@@ -90,6 +90,14 @@ impl IndexTarget<'_> {
         Ok((id, 0))
     }
 
+    async fn receive(&self, source: &dyn Source, digest: Digest, size: Option<u64>) -> CopyResult {
+        if let Some(size) = size.filter(|size| *size > CHUNK_BYTES) {
+            return Box::pin(self.receive_in_chunks(source, digest, size)).await;
+        }
+        let content = body(source.blob(digest, size, 0).await?);
+        Ok(Box::pin(upload::upload_whole(self.context(), &self.repository.name, digest, content)).await?)
+    }
+
     async fn receive_in_chunks(&self, source: &dyn Source, digest: Digest, size: u64) -> CopyResult {
         let context = self.context();
         let ReplicatedRepository { active, name, .. } = self.repository;
@@ -168,13 +176,16 @@ impl Target for IndexTarget<'_> {
         }
 
         let _transfer = limits.transfer(size).await;
-        match size.filter(|size| *size > CHUNK_BYTES) {
-            Some(size) => Box::pin(self.receive_in_chunks(source, digest, size)).await,
-            None => {
-                Ok(Box::pin(upload::upload_whole(context, name, digest, body(source.blob(digest, size, 0).await?)))
-                    .await?)
-            }
+        let active = &self.repository.active;
+        let saved_before = active.savings.total();
+        let mut received = self.receive(source, digest, size).await;
+        // A delta may have given other bytes.
+        if matches!(received, Err(CopyError::Unusable(_))) && !active.savings.total().since(saved_before).is_empty() {
+            active.remote.link.distrust(digest);
+            received = self.receive(source, digest, size).await;
         }
+        active.report_savings().await;
+        received
     }
 
     async fn put_manifest(&self, manifest: DownloadedManifest) -> CopyResult {

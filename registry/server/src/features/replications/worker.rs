@@ -218,10 +218,16 @@ async fn compare(pass: &Pass) -> CopyResult<Option<u64>> {
 
 async fn report(pass: &Pass) -> (Report, Vec<Difference>) {
     let began = pass.active.index().time();
+    let saved_before = pass.active.savings.total();
     let (position, error) = match compare(pass).await {
         Ok(position) => (position, None),
         Err(error) => (None, Some(error.to_string())),
     };
+
+    let savings = pass.active.savings.total().since(saved_before);
+    if !savings.is_empty() && !pass.is_dry {
+        pass.tally.note(&format!("deltas: {savings}"));
+    }
 
     let Summary { counts, coverage, differences, gate } = pass.tally.take();
     if error.is_some() || counts.copied + counts.missing > 0 {

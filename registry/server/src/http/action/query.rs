@@ -7,7 +7,9 @@ use percent_encoding::percent_decode_str;
 
 use super::{MountSource, UploadStart};
 use roadstead_core::api_error::{ActionError, MAX_TAG_PARAMETERS};
+use roadstead_delta::MAX_BASES;
 use roadstead_types::reference::Tag;
+use roadstead_upstream::deltas::{DeltaRequest, MAX_PROBE_BYTES};
 
 /// The requested part of an ordered list.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -36,6 +38,10 @@ impl Parameters {
         self.0.iter().find(|(key, _)| key == name).map(|(_, value)| value.as_str())
     }
 
+    fn all(&self, name: &'static str) -> impl Iterator<Item = &str> {
+        self.0.iter().filter(move |(key, _)| key == name).map(|(_, value)| value.as_str())
+    }
+
     pub(super) fn page(&self) -> Result<PageRequest, ActionError> {
         // HTML forms send `n=` for an empty field.
         let n = match self.first("n").filter(|text| !text.is_empty()) {
@@ -46,13 +52,28 @@ impl Parameters {
         Ok(PageRequest { n, last: self.first("last").filter(|last| !last.is_empty()).map(str::to_owned) })
     }
 
+    pub(super) fn delta(&self) -> Result<DeltaRequest, ActionError> {
+        let digest = self.first("digest").ok_or(ActionError::Delta)?.parse()?;
+        let offset = self.first("offset").map_or(Ok(0), str::parse).map_err(|_| ActionError::Delta)?;
+        let bases: Vec<_> = self.all("base").map(str::parse).collect::<Result<_, _>>()?;
+        if (1..=MAX_BASES).contains(&bases.len()) {
+            Ok(DeltaRequest { digest, bases, offset })
+        } else {
+            Err(ActionError::Delta)
+        }
+    }
+
+    pub(super) fn probe_bytes(&self) -> Result<u64, ActionError> {
+        let bytes = self.first("bytes").and_then(|text| text.parse().ok());
+        bytes.filter(|bytes| *bytes <= MAX_PROBE_BYTES).ok_or(ActionError::Probe)
+    }
+
     pub(super) fn tags(&self) -> Result<Vec<Tag>, ActionError> {
-        let values = || self.0.iter().filter(|(key, _)| key == "tag").map(|(_, value)| value);
-        if values().count() > MAX_TAG_PARAMETERS {
+        if self.all("tag").count() > MAX_TAG_PARAMETERS {
             return Err(ActionError::TooManyTags);
         }
         let mut tags: Vec<Tag> = Vec::new();
-        for text in values() {
+        for text in self.all("tag") {
             let tag = text.parse().map_err(ActionError::Tag)?;
             if !tags.contains(&tag) {
                 tags.push(tag);

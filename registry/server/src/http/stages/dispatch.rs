@@ -10,8 +10,8 @@ use crate::http::action::{Action, corrected_path};
 use crate::http::body::Body;
 use crate::http::response::{self, HandlerResult};
 use crate::http::{
-    HandlerContext, access, administration, blobs, catalog, manifests, mirrored, pull_through, referrers, replicated,
-    tags, uploads,
+    HandlerContext, access, administration, blobs, catalog, deltas, manifests, mirrored, pull_through, referrers,
+    replicated, tags, uploads,
 };
 use crate::web;
 use roadstead_core::api_error::{ActionError, ApiError, Code, internal_error};
@@ -83,6 +83,8 @@ async fn call_handler(call: &HandlerContext, body: RequestBody, action: Action) 
         Action::ListRepositories { page } => catalog::list(call, &page).await,
         Action::GetBlob { repository, digest, head: false } => Box::pin(blobs::get(call, repository, digest)).await,
         Action::GetBlob { repository, digest, head: true } => Box::pin(blobs::head(call, repository, digest)).await,
+        Action::GetDelta { repository, request } => Box::pin(deltas::get(call, repository, request)).await,
+        Action::ProbeLink { repository, bytes } => Box::pin(deltas::probe(call, repository, bytes)).await,
         Action::DeleteBlob { repository, digest } => Box::pin(blobs::delete(call, repository, digest)).await,
         Action::StartUpload { repository, start } => Box::pin(uploads::start(call, body, repository, start)).await,
         Action::UploadStatus { repository, upload } => uploads::status(call, &repository, &upload).await,

@@ -89,6 +89,14 @@ pub const REPOSITORIES: Field = field("repositories", "Repositories", "儲存庫
     .hint("team/** means all repositories below team.", "team/** 代表 team 之下的所有儲存庫。");
 pub const TAGS: Field =
     rare("tags", "Only these tags", "僅限這些標籤", Input::Words("v*")).default_text("all tags", "所有標籤");
+pub const DELTAS: Field =
+    rare("deltas", "Get only what has changed in a layer", "只取得映像層中變更的部分", Input::OneOf(DELTA_CHOICES))
+        .hint("Only another Roadstead sends such deltas.", "只有另一個 Roadstead 會傳送這種差異資料。");
+const DELTA_CHOICES: &[Choice] = &[
+    by_default("On a slow link", "連線緩慢時"),
+    choice("always", "Always", "一律使用"),
+    choice("never", "Never", "永不使用"),
+];
 pub const DESCRIPTION: Field = field("description", "Description (optional)", "說明（選填）", Input::Text(""));
 pub const CA: Field = rare("ca", "CA certificates to trust, in PEM", "信任的 CA 憑證（PEM）", Input::Lines)
     .hint("Only needed for a private CA.", "只有私有 CA 才需要。");

@@ -21,6 +21,7 @@ texts! {
     last_compared: "Last compared", "上次比對";
     last_complete: "Last complete", "上次完整的時間";
     never_complete: "not yet", "尚無";
+    deltas: "Deltas", "差異傳輸";
     queued_tags: "Tags waiting to be copied", "等待複製的標籤";
 
     pending_hint: "Events that wait for their first or next attempt", "等待首次傳送或重試的事件";

@@ -60,6 +60,8 @@ fn need(action: &Action) -> Option<Verb> {
         | Action::GetManifest { .. }
         | Action::ListTags { .. }
         | Action::TagHistory { .. }
+        | Action::GetDelta { .. }
+        | Action::ProbeLink { .. }
         | Action::ListReferrers { .. } => Some(Verb::Pull),
         Action::StartUpload { .. }
         | Action::UploadStatus { .. }
@@ -81,6 +83,8 @@ fn requests(layer: Digest, manifest: Digest) -> Vec<(&'static str, String, u16)>
         ("HEAD", format!("manifests/{manifest}"), 200),
         ("GET", "tags/list".into(), 200),
         ("GET", "_roadstead/tags/history?tag=v1".into(), 200),
+        ("GET", format!("_roadstead/blobs/delta?digest={layer}&base={layer}"), 200),
+        ("GET", "_roadstead/blobs/probe?bytes=1".into(), 200),
         ("GET", format!("referrers/{manifest}"), 200),
         ("POST", "blobs/uploads/".into(), 202),
         ("POST", format!("blobs/uploads/?mount={none}&from=read/app"), 202),
@@ -141,7 +145,7 @@ async fn every_request_gets_the_result_that_the_model_expects() {
     let all = requests(layer, manifest);
     let kinds: std::collections::BTreeSet<_> =
         all.iter().map(|(method, rest, _)| action(method, &format!("/v2/a/{rest}")).name()).collect();
-    assert_eq!(kinds.len(), 16, "a request for each kind of action on a repository: {kinds:?}");
+    assert_eq!(kinds.len(), 18, "a request for each kind of action on a repository: {kinds:?}");
 
     let mut asked = 0;
     for (who, client) in [
@@ -195,7 +199,7 @@ async fn every_request_gets_the_result_that_the_model_expects() {
             assert_eq!(seen.expect(200).json(), json!({ "repositories": visible }), "{who:?}");
         }
     }
-    assert_eq!(asked, 5 * 8 * 18 * 2);
+    assert_eq!(asked, 5 * 8 * 20 * 2);
 }
 
 /// All combinations of callers with and without `pull` on the source and `push` on the target.

@@ -10,6 +10,7 @@ mod clouds;
 mod completeness;
 mod copying;
 mod definitions;
+mod deltas;
 mod foreign;
 mod histories;
 mod imports;

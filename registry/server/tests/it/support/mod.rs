@@ -13,6 +13,7 @@ pub mod foreign;
 pub mod front;
 pub mod issuer;
 pub mod kubernetes_api;
+pub mod line;
 pub mod memory;
 pub mod raw;
 pub mod receiver;

@@ -5,7 +5,7 @@ use crate::records::mirrors::keys::mirror_of;
 use crate::records::mirrors::{definitions, usage};
 use crate::tables::{RecordsError, Table, Transaction};
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::mirror::MirrorTraffic;
+use roadstead_protocol::mirror::MirrorUsage;
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -34,14 +34,15 @@ pub fn remove_link(
     usage::update(transaction, mirror_of(repository), |usage| usage.bytes = usage.bytes.saturating_sub(size))
 }
 
-pub fn add_traffic(
+/// Adds to the statistics of a mirror what a process has reported.
+pub fn count(
     transaction: &mut Transaction<'_>,
     mirror: &str,
-    traffic: &MirrorTraffic,
+    add: impl FnOnce(&mut MirrorUsage),
 ) -> Result<Outcome, CommandError> {
     if definitions::get(transaction, mirror)?.is_none() {
         return Err(Refusal::MirrorUnknown { name: mirror.to_owned() }.into());
     }
-    usage::update(transaction, mirror, |usage| usage.traffic.add(traffic))?;
+    usage::update(transaction, mirror, add)?;
     Ok(Outcome::Done)
 }

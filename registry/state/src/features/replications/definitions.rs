@@ -123,7 +123,7 @@ fn put(
     let mut record =
         ReplicationRecord::new(replication.clone(), entry.position, entry.time, settings::epoch(transaction)?);
     record.restored = load(transaction, Table::Settings, RESTORED_KEY)?;
-    if let Some(ReplicationRecord { created, misses, mut following, replication: earlier, .. }) = before {
+    if let Some(ReplicationRecord { created, misses, savings, mut following, replication: earlier, .. }) = before {
         // Without its checkpoint, a follower would not notice that its source has gone back.
         if earlier.is_outbound != replication.is_outbound
             || (following.is_some() && earlier.is_exact() != replication.is_exact())
@@ -138,7 +138,7 @@ fn put(
             Some(following) if following.phase == Phase::Following => following.phase = Phase::Comparing,
             _ => {}
         }
-        record = ReplicationRecord { created, following, misses, ..record };
+        record = ReplicationRecord { created, following, misses, savings, ..record };
     }
 
     if !replication.follows_definitions {

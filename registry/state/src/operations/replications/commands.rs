@@ -30,7 +30,7 @@ pub fn apply(
     entry: &Entry<'_>,
     command: &ReplicationCommand,
 ) -> Result<Outcome, CommandError> {
-    use ReplicationCommand::{AddMiss, Claim, CopyTags, SetUpload, SettleMiss};
+    use ReplicationCommand::{AddMiss, AddSavings, Claim, CopyTags, SetUpload, SettleMiss};
     let (name, needed_lease) = match command {
         CopyTags { holder: None, repository, tags } => return copy_tags(transaction, entry, None, repository, tags),
         CopyTags { holder: Some(holder), .. }
@@ -40,7 +40,7 @@ pub fn apply(
         ReplicationCommand::ImportExport(export) => return imports::import(transaction, entry, export),
         ReplicationCommand::PushTag { repository, tag } => return push_tag(transaction, entry, repository, tag),
         Claim { holder, .. } => (&holder.name, None),
-        AddMiss { name, .. } | SetUpload { name, .. } => (name, None),
+        AddMiss { name, .. } | SetUpload { name, .. } | AddSavings { name, .. } => (name, None),
     };
 
     let is_allowed = |record: &ReplicationRecord| {
@@ -109,6 +109,7 @@ pub fn apply(
             uploads.extend(id.clone().map(|id| (blob.clone(), id)));
             transaction.save(Table::Replications, &replications::key(UPLOADS_KIND, name), &uploads);
         }
+        AddSavings { savings, .. } => record.savings.add(*savings),
     }
 
     replications::save(transaction, name, &record);
