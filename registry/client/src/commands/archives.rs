@@ -39,6 +39,7 @@ use image_names::Destination;
 use roadstead_protocol::access::pattern::{Pattern, matches_any};
 use roadstead_protocol::access::policy::Role;
 use roadstead_protocol::copy_error::{CopyError, CopyResult};
+use roadstead_protocol::delta::Savings;
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest::{self, ManifestError, OCI_IMAGE, OCI_INDEX};
 use roadstead_upstream::api::DownloadedManifest;
@@ -84,6 +85,8 @@ struct Imported {
     #[serde(flatten)]
     summary: Summary,
     deleted: u64,
+    #[serde(skip_serializing_if = "Savings::is_empty")]
+    savings: Savings,
 }
 
 pub(crate) fn import(arguments: &ImportArgs) -> Result<(), Failure> {
@@ -132,9 +135,15 @@ impl ImportArgs {
 
     /// Prints the report of an import that deletes nothing.
     fn report(&self, tally: &Tally) -> anyhow::Result<Summary> {
-        let imported = Imported { summary: tally.take(), deleted: 0 };
+        let imported = Imported { summary: tally.take(), deleted: 0, savings: Savings::default() };
         self.api.print(&imported, |imported| print_summary(&imported.summary))?;
         Ok(imported.summary)
+    }
+}
+
+fn print_savings(savings: Savings) {
+    if !savings.is_empty() {
+        crate::terminal::print_line(&format!("deltas: {savings}"));
     }
 }
 

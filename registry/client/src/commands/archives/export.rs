@@ -1,5 +1,6 @@
 //! `roadstead export`: writes one state of the registry, without what the other side has.
 
+mod deltas;
 mod plan;
 
 use std::cell::Cell;
@@ -28,6 +29,7 @@ use plan::{Manifests, plan};
 use roadstead_config::input::quantities::parse_bytes;
 use roadstead_protocol::access::pattern::{Pattern, matches_any};
 use roadstead_protocol::access::policy::Role;
+use roadstead_protocol::delta::Savings;
 use roadstead_types::digest::Digest;
 use roadstead_types::display::display_size;
 use roadstead_types::manifest::OCI_INDEX;
@@ -60,6 +62,9 @@ pub(crate) struct ExportArgs {
     /// Leave out what the other side has: name the receipt of its last import, or roadstead.json of an earlier export.
     #[arg(long, value_name = "FILE")]
     since: Option<PathBuf>,
+    /// Write new layers whole, as other tools need them. By default, `--since` writes only what has changed in them, if the other side can read that.
+    #[arg(long)]
+    no_deltas: bool,
     /// Divide the export into directories of at most this size, such as 25GB.
     #[arg(long, value_name = "SIZE", value_parser = parse_volume_size)]
     volume_size: Option<u64>,
@@ -72,6 +77,8 @@ struct Exported {
     tags: u64,
     bytes: u64,
     volumes: u64,
+    #[serde(skip_serializing_if = "Savings::is_empty")]
+    savings: Savings,
     #[serde(flatten)]
     summary: Summary,
 }
@@ -105,8 +112,9 @@ pub(crate) fn run(arguments: &ExportArgs) -> Result<(), Failure> {
         let exported = Box::pin(export(arguments, since, &client)).await;
         let exported = exported.with_context(|| format!("could not export to {}", directory.display()))?;
 
-        api.print(&exported, |Exported { tags, bytes, volumes, summary }| {
+        api.print(&exported, |Exported { tags, bytes, volumes, savings, summary }| {
             super::print_summary(summary);
+            super::print_savings(*savings);
             print_line(&format!(
                 "exported {} with {} in {}",
                 count(*tags, "tag"),
@@ -165,13 +173,22 @@ async fn export(arguments: &ExportArgs, since: Option<Contents>, client: &ApiCli
         part_bytes: arguments.volume_size.map(|size| size - RESERVED_BYTES),
         withheld: BTreeMap::new(),
         tells_restores: true,
+        deltas: BTreeMap::new(),
+        reads_deltas: since.as_ref().is_some_and(|since| since.reads_deltas),
     };
 
     let manifests = with_progress(
         || format!("{} manifests read", done.get()),
-        plan(&registry, &mut contents, since, (&tally, &done)),
+        plan(&registry, &mut contents, since.as_ref(), (&tally, &done)),
     )
     .await?;
+
+    let unfinished = arguments.directory.join(UNFINISHED_DIRECTORY);
+    if let Some(since) = since.filter(|since| since.reads_deltas && !arguments.no_deltas) {
+        done.set(0);
+        let written = deltas::write(&registry, &mut contents, (&manifests, &since), &unfinished, (&tally, &done));
+        with_progress(|| format!("deltas for {}", display_size(done.get())), written).await?;
+    }
 
     let documents = documents(&contents, &manifests)?;
     let used = documents.iter().map(|(_, bytes)| bytes.len() as u64).sum();
@@ -181,13 +198,15 @@ async fn export(arguments: &ExportArgs, since: Option<Contents>, client: &ApiCli
         display_size(used)
     );
 
-    let unfinished = arguments.directory.join(UNFINISHED_DIRECTORY);
     fs::create_dir_all(&unfinished)?;
     let export = Export { contents, volumes: [Folder::open(&unfinished)?].into() };
     let contents = &export.contents;
     let bytes = export.contents.files.values().sum();
 
-    let downloads = stream::iter(contents.files.keys()).map(async |digest| {
+    // The files of deltas are there already.
+    let missing =
+        contents.files.keys().filter(|digest| manifests.contains_key(digest) || contents.blobs.contains_key(digest));
+    let downloads = stream::iter(missing).map(async |digest| {
         let name = manifests.get(digest).map_or_else(|| &contents.blobs[digest], |(name, _)| name);
         let result = download(
             (&export, &unfinished),
@@ -199,7 +218,8 @@ async fn export(arguments: &ExportArgs, since: Option<Contents>, client: &ApiCli
         result.with_context(|| format!("{name}@{digest}"))
     });
 
-    done.set(0);
+    let savings = contents.savings();
+    done.set(savings.sent_bytes);
     with_progress(
         || format!("{} of {}", display_size(done.get()), display_size(bytes)),
         downloads.buffer_unordered(CONCURRENT_IMAGES).try_collect::<()>(),
@@ -225,7 +245,13 @@ async fn export(arguments: &ExportArgs, since: Option<Contents>, client: &ApiCli
     fs::remove_dir_all(unfinished)?;
 
     let summary = tally.take();
-    Ok(Exported { tags: summary.counts.equal + summary.counts.copied, bytes, volumes: volumes.len() as u64, summary })
+    Ok(Exported {
+        tags: summary.counts.equal + summary.counts.copied,
+        bytes,
+        volumes: volumes.len() as u64,
+        savings,
+        summary,
+    })
 }
 
 fn with_parent(path: PathBuf) -> std::io::Result<PathBuf> {

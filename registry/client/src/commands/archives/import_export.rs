@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context, anyhow, ensure};
 
-use super::layout::Contents;
+use super::layout::{Contents, VERSION};
 use super::registry::{Registry, inventory};
 use super::volumes::Export;
 use super::{ImportArgs, Imported, begin_report, conflicts};
@@ -80,10 +80,12 @@ pub async fn run(arguments: &ImportArgs, export: &Export, client: &ApiClient) ->
     let unfinished = committed.as_ref().err().map(|error| format!("the import has stopped before it: {error}"));
     let unmoved = import.report((&before, &after), &changes, (&left_out, unfinished))?;
     let is_deleted = |item: &&InventoryItem| item.deleted && item.tag.is_some() && !after.contains_key(&item.key());
-    let imported = Imported { deleted: changes.iter().filter(is_deleted).count() as u64, summary: import.tally.take() };
+    let deleted = changes.iter().filter(is_deleted).count() as u64;
+    let imported = Imported { deleted, savings: export.contents.savings(), summary: import.tally.take() };
     let receipt = import.write_receipt(&after).await;
-    arguments.api.print(&imported, |Imported { summary, deleted }| {
+    arguments.api.print(&imported, |Imported { summary, deleted, savings }| {
         super::print_summary(summary);
+        super::print_savings(*savings);
         if *deleted > 0 {
             print_line(&format!("deleted {}", count(*deleted, "tag")));
         }
@@ -186,6 +188,9 @@ impl Import<'_> {
             omitted: BTreeMap::new(),
             files: BTreeMap::new(),
             withheld: BTreeMap::new(),
+            version: VERSION,
+            deltas: BTreeMap::new(),
+            reads_deltas: true,
             ..contents.clone()
         };
         receipt.items.retain(|item| self.local_item(item).is_ok_and(|item| present.contains_key(&item.manifest_key())));

@@ -8,11 +8,14 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use roadstead_config::input::text;
+use roadstead_protocol::delta::{Layer, Savings};
 use roadstead_protocol::replication::{Checkpoint, InventoryItem};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 
 pub const VERSION: u32 = 1;
+/// Only an export that has deltas gets it, so that programs which cannot read them refuse it.
+pub const VERSION_WITH_DELTAS: u32 = 2;
 /// In the first volume.
 pub const CONTENTS_FILE: &str = "roadstead.json";
 pub const VOLUME_FILE: &str = "volume.json";
@@ -44,6 +47,24 @@ pub struct Contents {
     /// Whether `items` marks restored tags. Old exports do not.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub tells_restores: bool,
+    /// The layers that are in the volumes as deltas.
+    #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub deltas: BTreeMap<Digest, DeltaFile>,
+    /// Whether the other side can import deltas.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub reads_deltas: bool,
+}
+
+/// A layer as its difference from layers that the other side has.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct DeltaFile {
+    /// The digest of the delta itself, which is one of [`Contents::files`].
+    pub file: Digest,
+    /// Of the layer.
+    pub size: u64,
+    /// Where both sides have the bases.
+    pub repository: RepositoryName,
+    pub bases: Vec<Layer>,
 }
 
 #[derive(Clone, Debug, Serialize, Deserialize)]
@@ -74,18 +95,32 @@ impl Contents {
             version: u32,
         }
         let Versioned { version } = read_json(bytes)?;
-        ensure!(version == VERSION, "it has the format {version}, and this program reads {VERSION}; use a newer one");
+        ensure!(
+            (VERSION..=VERSION_WITH_DELTAS).contains(&version),
+            "it has the format {version}, and this program reads up to {VERSION_WITH_DELTAS}; use a newer one"
+        );
         read_json(bytes)
     }
 
-    /// It does not depend on how the file was saved. It covers only the fields that the first exports had, since the labels of all volumes
-    /// store it.
+    /// It does not depend on how the file was saved. It covers only the fields that every reader of its format knows, since the labels of
+    /// all volumes store it.
     pub fn digest(&self) -> anyhow::Result<Digest> {
-        let mut known = Self { withheld: BTreeMap::new(), tells_restores: false, ..self.clone() };
+        let mut known = Self { withheld: BTreeMap::new(), tells_restores: false, reads_deltas: false, ..self.clone() };
         for item in &mut known.items {
             item.restored = false;
         }
         Ok(Digest::of(&serde_json::to_vec(&known)?))
+    }
+
+    pub fn savings(&self) -> Savings {
+        let mut savings = Savings::default();
+        for delta in self.deltas.values() {
+            savings.add(Savings {
+                sent_bytes: self.files.get(&delta.file).copied().unwrap_or(0),
+                restored_bytes: delta.size,
+            });
+        }
+        savings
     }
 
     /// None if the export lacks it.

@@ -1,6 +1,7 @@
 //! The registry that a command reaches over HTTP, as the source or the target of the copier.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
@@ -20,6 +21,7 @@ use roadstead_api::inventory::{ListInventory, ListInventoryChanges};
 use roadstead_memory_cache::Cache;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::copy_error::{CopyError, CopyResult};
+use roadstead_protocol::delta::Layer;
 use roadstead_protocol::replication::{Checkpoint, InventoryChanges};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -29,6 +31,8 @@ use roadstead_upstream::copy::REMEMBERED_BLOBS;
 use roadstead_upstream::copy::copier::{BlobStream, Source, Target};
 use roadstead_upstream::copy::items::{Items, by_key, merge};
 use roadstead_upstream::copy::limits::Limits;
+use roadstead_upstream::deltas::DeltaRequest;
+use roadstead_upstream::deltas::restore::{BaseReader, restore};
 use roadstead_upstream::headers::content_length;
 use roadstead_upstream::{REPLICATION_HEADER, request_error};
 
@@ -136,6 +140,18 @@ impl RemoteRepository<'_> {
             == StatusCode::CREATED)
     }
 
+    pub async fn delta(&self, request: &DeltaRequest) -> CopyResult<BlobStream> {
+        Ok(body_of(send(self.request(Method::GET, &request.resource()).timeout(BLOB_TIMEOUT)).await?))
+    }
+
+    /// The layer of this `size` that a delta gives with bases of this repository.
+    pub fn restore(&self, delta: BlobStream, size: u64, bases: &[Layer]) -> BlobStream {
+        let request = |base: &Layer| (base.digest, self.request(Method::GET, &format!("blobs/{}", base.digest)));
+        let reader =
+            RemoteBases { requests: bases.iter().map(request).collect(), client: self.registry.remote.client.clone() };
+        restore(delta, size, 0, bases, Arc::new(reader)).map_err(|error| CopyError::Unusable(error.to_string())).boxed()
+    }
+
     /// Whether the repository has a blob, after an attempt to mount it.
     async fn find(&self, source: &dyn Source, digest: Digest) -> CopyResult<bool> {
         Ok(match self.registry.places.get(&digest) {
@@ -161,21 +177,45 @@ impl Source for RemoteRepository<'_> {
     }
 
     async fn blob(&self, digest: Digest, _: Option<u64>, offset: u64) -> CopyResult<BlobStream> {
-        let rest = |request: RequestBuilder| request.header(RANGE, format!("bytes={offset}-")).timeout(BLOB_TIMEOUT);
-        let mut response = exchange(rest(self.request(Method::GET, &format!("blobs/{digest}")))).await?;
-        // The bucket gets no credentials.
-        if response.status().is_redirection()
-            && let Some(Ok(url)) = response.headers().get(LOCATION).map(|url| url.to_str())
-        {
-            response = exchange(rest(self.registry.remote.client.get(url))).await?;
-        }
+        let request = self.request(Method::GET, &format!("blobs/{digest}"));
+        download(request, &self.registry.remote.client, &format!("bytes={offset}-")).await
+    }
+}
 
-        let next = |mut response: Response| async move {
-            let chunk =
-                tokio::time::timeout(SILENCE_TIMEOUT, response.chunk()).await.map_err(|_| interrupted("timed out"))?;
-            Ok(chunk.map_err(|error| interrupted(request_error(error)))?.map(|bytes| (bytes, response)))
-        };
-        Ok(stream::try_unfold(accept(response).await?, next).boxed())
+/// A range of a blob. `client` follows a redirect to the bucket, which gets no credentials.
+async fn download(request: RequestBuilder, client: &reqwest::Client, range: &str) -> CopyResult<BlobStream> {
+    let ranged = |request: RequestBuilder| request.header(RANGE, range).timeout(BLOB_TIMEOUT);
+    let mut response = exchange(ranged(request)).await?;
+    if response.status().is_redirection()
+        && let Some(Ok(url)) = response.headers().get(LOCATION).map(|url| url.to_str())
+    {
+        response = exchange(ranged(client.get(url))).await?;
+    }
+    Ok(body_of(accept(response).await?))
+}
+
+fn body_of(response: Response) -> BlobStream {
+    let next = |mut response: Response| async move {
+        let chunk =
+            tokio::time::timeout(SILENCE_TIMEOUT, response.chunk()).await.map_err(|_| interrupted("timed out"))?;
+        Ok(chunk.map_err(|error| interrupted(request_error(error)))?.map(|bytes| (bytes, response)))
+    };
+    stream::try_unfold(response, next).boxed()
+}
+
+/// The bases of one delta, which are read with the permissions of the command.
+struct RemoteBases {
+    requests: BTreeMap<Digest, RequestBuilder>,
+    client: reqwest::Client,
+}
+
+#[async_trait]
+impl BaseReader for RemoteBases {
+    async fn read(&self, base: Digest, range: Range<u64>) -> CopyResult<Vec<u8>> {
+        let request = self.requests.get(&base).and_then(RequestBuilder::try_clone);
+        let request = request.ok_or_else(|| CopyError::lost("blob", base))?;
+        let content = download(request, &self.client, &format!("bytes={}-{}", range.start, range.end - 1)).await?;
+        Ok(content.try_collect::<Vec<_>>().await?.concat())
     }
 }
 

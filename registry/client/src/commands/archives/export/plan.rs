@@ -71,12 +71,12 @@ async fn read(
 pub async fn plan(
     registry: &Registry<'_>,
     contents: &mut Contents,
-    since: Option<Contents>,
+    since: Option<&Contents>,
     (tally, done): (&Tally, &Cell<u64>),
 ) -> CopyResult<Manifests> {
     let (known, their_blobs): (BTreeMap<_, _>, _) = since.map_or_else(Default::default, |since| {
         let arrived = since.items.iter().filter(|item| !since.withheld.contains_key(&item.manifest_key().to_string()));
-        (arrived.map(|item| (item.key(), item.digest)).collect(), since.blobs)
+        (arrived.map(|item| (item.key(), item.digest)).collect(), since.blobs.clone())
     });
     let Contents { items, blobs, omitted, files, withheld, .. } = contents;
     let listed: BTreeSet<_> = items.iter().map(InventoryItem::manifest_key).collect();

@@ -9,7 +9,7 @@ use futures::{StreamExt, TryStreamExt, stream};
 
 use super::super::export::foreign_layer;
 use super::super::layer_check::{Effort, LayerCheck};
-use super::super::layout::Contents;
+use super::super::layout::{Contents, DeltaFile};
 use super::super::registry::RemoteRepository;
 use super::super::volumes::Export;
 use super::super::{CONCURRENT_IMAGES, parse_manifest, with_progress};
@@ -41,6 +41,41 @@ impl Import<'_> {
         Ok(checks.buffer_unordered(MAX_TRANSFERS).try_collect::<Vec<_>>().await?.into_iter().flatten().collect())
     }
 
+    /// Where the bases of a delta are read: in the repository that gets its layer, or else where the export says. The error names a base
+    /// that is missing.
+    async fn bases_of(
+        &self,
+        delta: &DeltaFile,
+        target: &RepositoryName,
+    ) -> CopyResult<Result<RemoteRepository<'_>, String>> {
+        let named = self.local_name(&delta.repository).map_err(|error| CopyError::Unusable(error.to_string()))?;
+        let mut missing = String::new();
+
+        'places: for name in [target, &named] {
+            let repository = self.registry.repository(name);
+            for base in &delta.bases {
+                match repository.blob_size(base.digest).await {
+                    Ok(Some(_)) => {}
+                    Err(error) if error.reach() == Reach::OtherSide => return Err(error),
+                    Ok(None) | Err(_) => {
+                        missing = format!("{name}@{}", base.digest);
+                        continue 'places;
+                    }
+                }
+            }
+            return Ok(Ok(repository));
+        }
+        Ok(Err(missing))
+    }
+
+    /// A base that a layer of a manifest needs, as `repository@digest`.
+    async fn missing_base(&self, manifest: &InventoryItem, layer: Digest) -> anyhow::Result<Option<String>> {
+        let Some(delta) = self.export.contents.deltas.get(&layer) else { return Ok(None) };
+        let Err(base) = self.bases_of(delta, &manifest.repository).await? else { return Ok(None) };
+        let has_layer = matches!(self.registry.repository(&manifest.repository).blob_size(layer).await, Ok(Some(_)));
+        Ok((!has_layer).then_some(base))
+    }
+
     /// Checks that the files are right, and that the registry has what was left out of the new manifests.
     async fn check(&self, manifests: &[&InventoryItem], present: &Items) -> anyhow::Result<()> {
         let Contents { files, omitted, blobs, .. } = &self.export.contents;
@@ -67,6 +102,18 @@ impl Import<'_> {
                     self.arguments.receipt.display()
                 );
             };
+
+            for layer in manifest.parsed.parts.digests() {
+                if let Some(base) = self.missing_base(item, layer).await? {
+                    self.write_receipt(present).await?;
+                    bail!(
+                        "the export has a layer of {} as a delta against {base}, which this registry lacks or does not let you pull; import the \
+                         earlier exports first, or export again with --since {}",
+                        item.key(),
+                        self.arguments.receipt.display()
+                    );
+                }
+            }
 
             // Both registries are to have the same, also an image that cannot run.
             if let Some(mismatch) = layer_check.mismatch(self.export, &manifest.bytes) {
@@ -137,6 +184,24 @@ impl Source for Export {
     }
 }
 
+/// One layer of an export, as its delta gives it.
+struct DeltaSource<'s> {
+    export: &'s Export,
+    delta: &'s DeltaFile,
+    bases: RemoteRepository<'s>,
+}
+
+#[async_trait]
+impl Source for DeltaSource<'_> {
+    async fn manifest(&self, digest: Digest) -> CopyResult<DownloadedManifest> {
+        self.export.manifest(digest).await
+    }
+
+    async fn blob(&self, _: Digest, _: Option<u64>, _: u64) -> CopyResult<BlobStream> {
+        Ok(self.bases.restore(self.export.read(self.delta.file), self.delta.size, &self.delta.bases))
+    }
+}
+
 /// A repository that finds in its registry what the export leaves out.
 struct PartialTarget<'t> {
     import: &'t Import<'t>,
@@ -159,6 +224,12 @@ impl Target for PartialTarget<'_> {
         if contents.files.contains_key(&digest) {
             return self.remote.put_blob(source, digest, size).await;
         }
+        if let Some(delta) = contents.deltas.get(&digest)
+            && let Ok(bases) = self.import.bases_of(delta, &self.remote.repository).await?
+        {
+            return self.remote.put_blob(&DeltaSource { export: self.import.export, delta, bases }, digest, size).await;
+        }
+
         let is_there = match contents.omitted.get(&digest).map(|from| self.import.local_name(from)) {
             _ if self.remote.blob_size(digest).await?.is_some() => true,
             Some(Ok(from)) => self.remote.mount(digest, &from).await?,

@@ -1,5 +1,6 @@
 //! Deltas between two registries, and in exports. The crate `roadstead_delta` tests their format.
 
+mod exports;
 mod faults;
 mod source;
 mod transfers;
