@@ -146,7 +146,7 @@ edition = "2021"
 [workspace]
 
 [dependencies]
-axum = "={versions["axum"]}"
+axum = {{ version = "={versions["axum"]}", default-features = false, features = ["http1", "json", "tokio"] }}
 serde_json = "={versions["serde_json"]}"
 tokio = {{ version = "={versions["tokio"]}", features = ["net", "rt-multi-thread"] }}
 """

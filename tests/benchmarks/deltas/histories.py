@@ -229,7 +229,7 @@ def go_modules(program: Path) -> Packages:
 RUST_CRATES = ["axum=0.8.4", "serde_json=1.0.140", "tokio=1.47.1"]
 # Each build has a new handler, and one also updates a crate.
 RUST_STEPS = ["", "", "axum=0.8.6", "", "", ""]
-HEXYL_RELEASES = ["0.12.0", "0.13.0", "0.13.1", "0.14.0", "0.15.0", "0.16.0", "0.17.0"]
+PULLDOWN_CMARK_RELEASES = ["0.9.6", "0.10.0", "0.10.3", "0.11.0", "0.12.0", "0.12.2", "0.13.0"]
 
 
 def rust_service(job: Job) -> Packages:
@@ -242,11 +242,11 @@ def rust_service(job: Job) -> Packages:
     return dict(re.findall(r'^name = "(.+)"\nversion = "(.+)"', (job.project / "Cargo.lock").read_text(), re.MULTILINE))
 
 
-def hexyl(job: Job) -> Packages:
-    version = HEXYL_RELEASES[job.number - 1]
+def pulldown_cmark(job: Job) -> Packages:
+    version = PULLDOWN_CMARK_RELEASES[job.number - 1]
     directories = ["--root", str(job.layer("1-application")), "--target-dir", str(job.project / "target")]
-    run("cargo", "install", "--locked", "--no-track", *directories, f"hexyl@{version}", directory=job.project)
-    return {"hexyl": version}
+    run("cargo", "install", "--locked", "--no-track", *directories, f"pulldown-cmark@{version}", directory=job.project)
+    return {"pulldown-cmark": version}
 
 
 HISTORIES = [
@@ -266,5 +266,5 @@ HISTORIES = [
     History("java-large", "BuildKit", "as java-small; releases of Spring Boot from 3.4.3 to 3.5.5", java),
     History("system-large", "BuildKit", "as system-small; several packages, once a new release", partial(debian, steps=DEBIAN_LARGE_STEPS)),
     History("go-large", "podman", "releases of crane from 0.21.5 to 0.22.1, with debug data", crane),
-    History("rust-large", "BuildKit", "releases of hexyl from 0.12 to 0.17", hexyl),
+    History("rust-large", "BuildKit", "releases of pulldown-cmark from 0.9.6 to 0.13.0", pulldown_cmark),
 ]
