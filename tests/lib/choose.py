@@ -17,7 +17,7 @@ EVERYTHING = ("Cargo.", "rust-toolchain.toml", ".cargo/", "tests/run", "tests/to
 SERVER = "registry/server/src/"
 CORE = ("registry/core/", "registry/fair/", "registry/memory_cache/", "registry/types/", SERVER + "http/", SERVER + "process/")
 API = ("registry/api/", SERVER + "api/", SERVER + "features/")
-COMMANDS = ("registry/client/", "registry/upstream/", SERVER + "commands.rs", SERVER + "main.rs")
+COMMANDS = ("registry/client/", "registry/upstream/", "registry/delta/", SERVER + "commands.rs", SERVER + "main.rs")
 # Without a base, the change is the commits of these hours before the newest.
 RECENT_HOURS = 6
 
