@@ -239,7 +239,13 @@ impl Delivery {
             cause: None,
         };
 
-        match self.index.query_allow_stale(query).await?.answer {
+        let turn = self.receiver.turn_to_read().await;
+        let page = self.index.query_allow_stale(query).await?.answer;
+        // The next webhook would otherwise run at once, before the tasks that wait for this thread.
+        tokio::task::yield_now().await;
+        drop(turn);
+
+        match page {
             Ok(EventPage::Events { items, next, more }) => {
                 let has_room =
                     items.into_iter().filter(|event| webhook.wants(event)).all(|event| self.outbox.offer(event));

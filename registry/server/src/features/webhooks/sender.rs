@@ -8,6 +8,7 @@ use hmac::{Hmac, KeyInit, Mac};
 use http::header::{AUTHORIZATION, CONTENT_TYPE, RETRY_AFTER};
 use http::{HeaderMap, HeaderName, Method, StatusCode};
 use sha2::Sha256;
+use tokio::sync::{Mutex, MutexGuard};
 
 use super::explanation;
 use super::message::Payload;
@@ -58,6 +59,8 @@ pub(super) struct Dispatcher {
     pub config: roadstead_config::Webhooks,
     pub network: Arc<Network>,
     pub cipher: SecretCipher,
+    /// Held while a webhook reads events. After a large change all do, and together they would take every thread from the clients.
+    pub reading: Mutex<()>,
 }
 
 /// The receiver of one webhook.
@@ -139,6 +142,10 @@ impl Receiver {
 
     pub const fn webhook(&self) -> &Webhook {
         &self.sender.webhook
+    }
+
+    pub async fn turn_to_read(&self) -> MutexGuard<'_, ()> {
+        self.dispatcher.reading.lock().await
     }
 
     /// For how long after its time an event is attempted, before it counts as a failure.

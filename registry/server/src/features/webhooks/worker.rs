@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
+use tokio::sync::Mutex;
 use tokio_util::task::AbortOnDropHandle;
 
 use super::delivery;
@@ -26,6 +27,7 @@ pub(crate) async fn run(index: &Index, metrics: &Metrics, config: &Config) {
         config: config.webhooks.clone(),
         network: Arc::new(Network::for_webhooks(&config.webhooks)),
         cipher: SecretCipher::new(&config.access.encryption_keys),
+        reading: Mutex::default(),
     });
     repeat(index, WORKER_POLL_INTERVAL, Tasks { dispatcher, running: BTreeMap::new(), revision: 0 }).await;
 }
