@@ -9,6 +9,7 @@ use roadstead_api::scans::is_platform;
 use serde_json::value::RawValue;
 
 use crate::api::{ApiContext, ApiResult, Handler, compute, missing};
+pub(super) use affected::may_list;
 use roadstead_api::scans::{
     self as api, Coverage, FindingBody, ImageFindings, PlatformFindings, Sbom, ScanProblem, ScanStatus, ScanSummaryBody,
 };

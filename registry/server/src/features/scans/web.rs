@@ -11,7 +11,7 @@ use axum::{Extension, Form, Router};
 use http::StatusCode;
 use http::header::{CONTENT_DISPOSITION, CONTENT_TYPE};
 
-use super::api::cleaned;
+use super::api::{cleaned, may_list};
 use crate::web::forms::{Fields, go_to};
 use crate::web::frame::{Frame, query};
 use crate::web::notice::Done;
@@ -104,6 +104,10 @@ pub async fn search_term(context: &PageContext, text: &str, or_similar: bool) ->
 
     let advisory = Some(term.clone());
     let request = ListAffected { advisory, package: None, version: None, running: None, last: None, limit: Limit(1) };
+    if matches!(may_list(context.api(), &request, or_similar).await, Ok(false)) {
+        return Ok(None);
+    }
+
     let is_known = match context.call(request).await {
         Ok(found) => !found.images.is_empty() || (or_similar && !found.similar.is_empty()),
         Err(error) => match error.status {

@@ -151,10 +151,17 @@ impl Query for ListUnscanned {
 
         let mut found = Unscanned::default();
         let is_counted = pullable.is_everything();
-        if !is_counted || self.limit > 0 {
+        let counts = Summary::load(records)?.unwrap_or_default().images;
+        let has_problems =
+            counts.iter().any(|(state, count)| *count > 0 && *state != ScanState::Scanned && !state.is_pending());
+        if !is_counted || (self.limit > 0 && has_problems) {
             let page = digests(records, ScanTableKey::Unscanned, None, MAX_SCANNED_RECORDS)?;
             found.is_partial = page.more && !is_counted;
             for digest in page.items {
+                if is_counted && found.problems.len() == self.limit {
+                    break;
+                }
+
                 let Some(name) = pullable.places(records, &digest)?.into_iter().next() else { continue };
                 let scan = platforms::of_platform(records, digest)?;
                 *found.images.entry(scan.state).or_default() += 1;
@@ -165,7 +172,7 @@ impl Query for ListUnscanned {
         }
 
         if is_counted {
-            found.images = Summary::load(records)?.unwrap_or_default().images;
+            found.images = counts;
         }
         found.scanned = found.images.remove(&ScanState::Scanned).or(is_counted.then_some(0));
         Ok(Ok(found))

@@ -17,7 +17,7 @@ use roadstead_core::admission::inventory::Findings;
 use roadstead_core::admission::rules::Rules;
 use roadstead_core::api_error::bad_request;
 use roadstead_core::request_context::denied;
-use roadstead_protocol::scan::queries::{ImagePlace, LocateImages};
+use roadstead_protocol::scan::queries::{ImagePlace, ListUnscanned, LocateImages};
 use roadstead_protocol::uses::FoundUse;
 use roadstead_scanner::PackageQuery;
 use roadstead_scanner::inventory::PackageName;
@@ -66,6 +66,25 @@ async fn similar(context: ApiContext<'_>, findings: Findings, query: PackageQuer
     }
 
     Ok(visible)
+}
+
+/// `false` if a request would list no image, and with `or_similar` no similar package either. It needs neither the coverage nor the running
+/// images, which are most of the cost of an answer.
+pub async fn may_list(context: ApiContext<'_>, request: &api::ListAffected, or_similar: bool) -> ApiResult<bool> {
+    let wanted = Wanted::of(request)?;
+    let Some(query) = wanted.package.clone() else { return Ok(true) };
+    let findings = context.admission().findings().await?;
+    let searched = findings.clone();
+    if compute(move || !wanted.search(&searched).is_empty()).await?
+        || (or_similar && !similar(context, findings, query.clone()).await?.is_empty())
+    {
+        return Ok(true);
+    }
+
+    let unscanned = ListUnscanned { caller: None, limit: MAX_LISTED_PROBLEMS };
+    let problems = context.index.query(unscanned).await?.map_err(denied)?.problems;
+    let digests: Vec<_> = problems.iter().map(|(_, scan)| scan.digest).collect();
+    Ok(digests.len() == MAX_LISTED_PROBLEMS || !attached::search(context, digests, &query).await?.is_empty())
 }
 
 impl Handler for api::ListAffected {
