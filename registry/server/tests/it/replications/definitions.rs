@@ -471,18 +471,23 @@ async fn during_the_first_copy_no_new_permission_shows_an_image_that_was_deleted
 async fn an_old_primary_gets_back_no_image_that_it_deleted_too_late_until_the_source_is_accepted() {
     let (mut primary, mut second) = sites().await;
     primary.root().push_image("secret", "1", "plan").await;
+    let untagged = primary.root().push_image("app", "1", "leak").await;
+    primary.root().push_image("app", "1", "mended").await;
     let site_token = second.follow(&primary).await;
     second.catch_up(&primary).await;
     second.run("replication finish old");
     second.run("replication delete old");
 
     primary.run("image delete secret:1 --now --yes");
+    primary.run(&format!("image delete app@{untagged} --now --yes"));
     let replication = primary.connect(&second, "site", &site_token).await;
     primary.give("replication apply back -", &replication.to_string());
     shows(&primary.server, "were deleted here, such as secret:1").await;
     assert_eq!(status(&primary.root(), "secret", 1).await, 404);
 
-    assert_has(&cli(&primary.server, "replication diff back", "").unwrap_err(), &["delete it at the source first"]);
+    let differences = cli(&primary.server, "replication diff back", "").unwrap_err();
+    let is_named = |line: &str| line.contains(&untagged.to_string()) && line.contains("delete it at the source first");
+    assert!(differences.lines().any(is_named), "{differences}");
     assert_has(&primary.run("replication sync back --accept-source"), &["secret:1", "is copied again"]);
     assert_eq!(status(&primary.root(), "secret", 1).await, 200);
 }

@@ -1,18 +1,21 @@
 //! Queries about replications, their progress and their copies.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::features::mirrors;
 use crate::features::replications::local_changes;
 use crate::features::replications::scopes::scope_of;
 use crate::queries::query::Query;
+use crate::records::events::{Change, Event};
+use crate::records::listing::MAX_SCANNED_RECORDS;
 use crate::records::{deleted, manifests, replications, tag_history};
-use crate::tables::{Records, RecordsError, Table, keys, prefix_end, scan_keys};
+use crate::tables::{Records, RecordsError, Table, decode, keys, prefix_end, scan_keys, scan_map};
 use roadstead_protocol::access::pattern::matches_any;
 use roadstead_protocol::replication::{
     Copies, Difference, FindDeleted, GetCopies, InventoryItem, ListDifferences, ListEmptied, ListMisses,
     ListReplications, ListUploads, Miss, Phase, ReplicationRecord,
 };
+use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 
 impl Query for ListReplications {
@@ -79,19 +82,33 @@ impl Query for ListEmptied {
     }
 }
 
+/// The manifests whose deletion is among the latest events. Nothing else remains of one that was deleted for good.
+fn latest_deletions(records: &dyn Records) -> Result<BTreeSet<(RepositoryName, Digest)>, RecordsError> {
+    let found = scan_map(records, Table::Events, (&[], &[]), true, MAX_SCANNED_RECORDS, |_, value| {
+        let Event { repository, change, .. } = decode(Table::Events, value)?;
+        Ok(if let Change::ManifestDeleted { digest } = change { Some((repository, digest)) } else { None })
+    })?;
+    Ok(found.into_iter().flatten().collect())
+}
+
 impl Query for FindDeleted {
     type Answer = Vec<InventoryItem>;
     const NAME: &'static str = "find_deleted";
     const IS_SCAN: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        let latest = latest_deletions(records)?;
         let mut found = Vec::new();
         for item @ InventoryItem { repository, tag, digest, .. } in &self.items {
             let is_deleted = match tag {
                 Some(tag) => tag_history::list(records, repository, tag, 1)?
                     .pop()
                     .is_some_and(|change| change.digest.is_none() && change.before == Some(*digest)),
-                None => deleted::get(records, repository, digest)?.is_some(),
+                None if manifests::get(records, repository, digest)?.is_some() => false,
+                None => {
+                    latest.contains(&(repository.clone(), *digest))
+                        || deleted::get(records, repository, digest)?.is_some()
+                }
             };
             found.extend(is_deleted.then(|| item.clone()));
         }
