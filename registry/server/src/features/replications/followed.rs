@@ -299,7 +299,7 @@ impl Pass {
     async fn report_ended(&self, conflicts: Vec<Lack>) -> Result<(), IndexError> {
         let left = self.accepted_conflicts().await?;
         for ended in conflicts.iter().filter(|conflict| left.iter().all(|lack| lack.object != conflict.object)) {
-            self.tally.conflict(&ended.object, "it is now as at the source, whatever was changed or revoked here");
+            self.tally.conflict(&ended.object, &format!("it is now as at the source; before, {}", ended.reason));
         }
         Ok(())
     }
