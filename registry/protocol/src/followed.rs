@@ -30,6 +30,8 @@ use roadstead_types::time::Time;
 
 /// The definitions are divided into this many shards by their keys. After a change, only its shard is sent again.
 pub const SHARDS: usize = 64;
+/// The beginning of the name under which a second site puts the guards of an object in conflict in force.
+const GUARD_PREFIX: &str = "source-guard-";
 
 /// In the order in which they are applied: each may need those before it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::Display)]
@@ -72,6 +74,21 @@ impl Key {
     pub fn of(kind: Kind, name: &str) -> Self {
         let team = team::of_subject(name).filter(|_| matches!(kind, Kind::Policy | Kind::Quota | Kind::Retention));
         team.map_or_else(|| Self(kind, name.to_owned()), |team| Self(Kind::Team, team.to_owned()))
+    }
+
+    /// The key for [`Definition::guards`] of this object of the registry `source`, if its kind has any.
+    pub fn of_guards(&self, source: &str) -> Option<Self> {
+        let kind = match self.0 {
+            Kind::Policy => Kind::Policy,
+            Kind::Retention | Kind::Team => Kind::Retention,
+            _ => return None,
+        };
+        let hash = Sha256::digest(format!("{source} {self}"));
+        Some(Self(kind, format!("{GUARD_PREFIX}{}", hex::encode(&hash[..6]))))
+    }
+
+    pub fn is_of_guards(&self) -> bool {
+        self.1.starts_with(GUARD_PREFIX)
     }
 
     pub fn shard(&self) -> usize {
@@ -148,7 +165,7 @@ pub struct Item {
     pub author: Option<Author>,
     /// The authors whose permissions bound it.
     pub bounds: Vec<Author>,
-    /// Their IDs at the source, or that of a team itself. They only make the item differ if a new author has the name of an earlier one.
+    /// Their IDs at the source, or that of a team or a person itself. They make the item differ if a name is used again.
     pub bound_ids: Vec<u64>,
     /// What the source last got for this key from the second site, before they exchanged their roles.
     pub received: Option<Definition>,

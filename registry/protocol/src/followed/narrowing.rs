@@ -25,6 +25,11 @@ impl Narrowing {
         Self { denials: versions.iter().flat_map(|items| items.values()).flat_map(Item::denials).collect() }
     }
 
+    pub fn under(policies: impl IntoIterator<Item = Policy>) -> Self {
+        let rules = policies.into_iter().flat_map(|policy| policy.rules);
+        Self { denials: rules.filter_map(|rule| super::denial(&rule)).collect() }
+    }
+
     /// An item that allows nothing that one of the two does not allow.
     pub fn of(&self, earlier: &Item, latest: Item) -> Item {
         if !earlier.gated().is_empty() && latest.gated().is_empty() {
@@ -60,7 +65,7 @@ impl Narrowing {
     }
 
     /// The groups of both versions. `None` if a deny rule names another one, which may allow something, too.
-    fn groups(&self, earlier: &Groups, latest: &Groups) -> Option<Groups> {
+    pub fn groups(&self, earlier: &Groups, latest: &Groups) -> Option<Groups> {
         let changed: BTreeSet<_> = earlier.symmetric_difference(latest).cloned().collect();
         let depends_on_them = |rule: &Rule| {
             let named = rule.subjects.iter().filter(|subject| subject.as_str().starts_with("group:"));
@@ -88,6 +93,21 @@ impl Narrowing {
             groups: groups.unwrap_or_else(|| earlier.groups.clone()),
             ..latest
         }))
+    }
+}
+
+impl Definition {
+    /// A policy with only the deny rules and write-once tags of this object, or a retention policy that only keeps.
+    pub fn guards(&self) -> Option<Self> {
+        let keeping = |retention: &Retention| Self::Retention(Box::new(common_retention(retention, None)));
+        match self {
+            Self::Policy(whole) => policy(whole, &Policy::default()),
+            Self::Retention(retention) => Some(keeping(retention)),
+            Self::Team(team) => {
+                Some(keeping(&Retention { repositories: team.repositories.clone(), ..team.retention.clone()? }))
+            }
+            _ => None,
+        }
     }
 }
 

@@ -46,7 +46,7 @@ fn alice() -> SessionIdentity {
     }
 }
 
-fn session(secret: &SessionSecret, identity: SessionIdentity, is_new: bool) -> Command {
+pub(super) fn session(secret: &SessionSecret, identity: SessionIdentity, is_new: bool) -> Command {
     let put = PutSession {
         id: secret.id.clone(),
         hash: secret.hash(),

@@ -238,6 +238,7 @@ fn a_token_that_a_person_has_made_for_an_account_can_be_read() {
         account: Some("bob".into()),
         account_tokens: vec!["00aa00aa00aa00aa".into()],
         confirmed_until: None,
+        first_login: None,
     };
     super::check("person-with-account", &person);
 }

@@ -53,9 +53,9 @@ pub(super) fn apply(
     for (key, item) in &follow.changes {
         let before = followed::get(transaction, key)?;
         let is_applied = before.as_ref().is_some_and(|before| before.is_applied);
-        // A new team with the name of a deleted one must not inherit what was made here for that.
+        // A new team or person with the name of a deleted one must not inherit what was made here for that.
         if is_applied
-            && key.0 == Kind::Team
+            && matches!(key.0, Kind::Team | Kind::Person)
             && before.as_ref().is_some_and(|before| before.item.bound_ids != item.bound_ids)
         {
             attempt(transaction, |transaction| objects::delete(transaction, entry, key))?;
@@ -77,7 +77,7 @@ pub(super) fn apply(
     // To accept the source replaces only what was named as a conflict when that was asked for.
     let accepted = record.requests.get(&Task::Sync).copied().filter(|_| follow.ends_conflicts).unwrap_or_default();
     // From here on, nothing refuses the whole entry.
-    settle_all(transaction, entry, accepted, is_restored_copy)?;
+    settle_all(transaction, entry, &follow.checkpoint.registry, accepted, is_restored_copy)?;
     followed::record_change(transaction);
 
     if !follow.has_more {
@@ -127,6 +127,7 @@ fn check(entry: &Entry<'_>, record: &ReplicationRecord, follow: &FollowDefinitio
 fn settle_all(
     transaction: &mut Transaction<'_>,
     entry: &Entry<'_>,
+    source: &str,
     accepted: u64,
     is_restored_copy: bool,
 ) -> Result<(), RecordsError> {
@@ -151,7 +152,11 @@ fn settle_all(
             followed.base.take_if(|_| followed.is_applied);
             followed.conflict = result.as_ref().err().map(reason);
             followed::save(transaction, &followed, result == Ok(true))?;
-            left.extend(result.is_err().then_some(followed));
+            if result.is_ok() {
+                attempt(transaction, |transaction| conflicts::update_guards(transaction, entry, source, &followed))?;
+            } else {
+                left.push(followed);
+            }
         }
         if left.len() == count {
             break;
@@ -160,6 +165,7 @@ fn settle_all(
 
     for mut followed in left {
         attempt(transaction, |transaction| conflicts::narrow(transaction, entry, &mut followed))?;
+        attempt(transaction, |transaction| conflicts::update_guards(transaction, entry, source, &followed))?;
         followed::save(transaction, &followed, false)?;
     }
     Ok(())

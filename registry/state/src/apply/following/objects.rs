@@ -195,6 +195,7 @@ fn put_person(transaction: &mut Transaction<'_>, subject: &str, wanted: &Person)
         queue::push(transaction, due, &Item::ExternalUser { subject: subject.to_owned() });
     }
 
+    let first_login = before.as_ref().and_then(|before| before.first_login);
     let (tokens, account_tokens, login) = before.map(|it| (it.tokens, it.account_tokens, it.login)).unwrap_or_default();
     let Person { name, groups, account, seen, is_suspended, confirmed_until, .. } = wanted.clone();
     let person = ExternalUser {
@@ -209,6 +210,7 @@ fn put_person(transaction: &mut Transaction<'_>, subject: &str, wanted: &Person)
         login,
         account,
         account_tokens,
+        first_login,
     };
     transaction.save(Table::People, subject.as_bytes(), &person);
     Ok(())

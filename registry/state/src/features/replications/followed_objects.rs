@@ -83,7 +83,8 @@ pub fn check_and_record(transaction: &mut Transaction<'_>, change: &AccessChange
 pub fn own_rules(records: &dyn Records) -> Result<Rules, RecordsError> {
     let mut own = Vec::new();
     for (name, policy) in policies::all(records)? {
-        if !followed::is_followed(records, &Key::of(Kind::Policy, &name))? {
+        let key = Key::of(Kind::Policy, &name);
+        if !(key.is_of_guards() || followed::is_followed(records, &key)?) {
             own.push((name, policy));
         }
     }

@@ -94,6 +94,8 @@ pub fn get(records: &dyn Records, key @ Key(kind, name): &Key) -> Result<Item, R
     item.bounds = item.bound_ids.iter().copied().map(author).collect::<Result<_, _>>()?;
     if *kind == Kind::Team {
         item.bound_ids.extend(teams::get(records, name)?.map(|record| record.id));
+    } else if *kind == Kind::Person {
+        item.bound_ids.extend(people::get(records, name)?.and_then(|person| person.first_login));
     }
     Ok(item)
 }

@@ -111,7 +111,7 @@ fn guards_only_here(records: &dyn Records) -> Result<Vec<Lack>, RecordsError> {
     let gates = gates.iter().map(|gate| Key(Kind::Resource, stored_name(GATES, &gate.name)));
 
     let mut found = Vec::new();
-    for key in policies.chain(gates) {
+    for key in policies.filter(|key| !key.is_of_guards()).chain(gates) {
         if followed::get(records, &key)?.is_none()
             && !offered::get(records, &key)?.guarded_beyond(&Item::default()).is_empty()
         {

@@ -43,6 +43,9 @@ pub struct ExternalUser {
     /// For a person whose login is at the source of a second site. This registry cannot renew it, so the tokens stop at this time.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub confirmed_until: Option<Time>,
+    /// The log position of the first login here. It tells a second site that a person was deleted, and has come back.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub first_login: Option<u64>,
 }
 
 /// The latest session of a person, which the tokens renew at the provider. Its record stays after the browser has left.

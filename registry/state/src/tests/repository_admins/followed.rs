@@ -3,11 +3,16 @@
 use super::super::dice::{Dice, seeds};
 use super::super::replications::{claim, define, holder, manage, work};
 use super::super::retention::{put_retention, retention};
+use super::super::sessions::{issuer, session};
 use super::teams::{delete_team, members, put_robot, put_team, team_of, two_teams};
 use super::*;
 use crate::features::replications::offered;
 use crate::records::{followed, quotas};
+use roadstead_protocol::access::caller::IssuerVersion;
 use roadstead_protocol::access::groups::Groups;
+use roadstead_protocol::access::messages::SessionIdentity;
+use roadstead_protocol::access::policy::WriteOnce;
+use roadstead_protocol::access::secret::SessionSecret;
 use roadstead_protocol::access::team::{Team, TeamQuota};
 use roadstead_protocol::followed::{Definition, FollowDefinitions, Item, Items, Key, Kind, ListLacks, Person};
 use roadstead_protocol::replication::{Checkpoint, Commit, Following, Phase, ReplicationCommand};
@@ -186,6 +191,98 @@ fn a_conflict_over_a_team_hides_no_revocation_of_its_robots_and_policies() {
     assert_eq!((rule.repositories[0].as_str(), rule.allows()), ("shop/web", Role::Pull.verbs()));
 }
 
+fn denial(subject: &str, repositories: &str) -> Policy {
+    let mut policy = policy(subject, repositories, Role::Pull);
+    policy.rules[0].role = None;
+    policy.rules[0].deny = Role::Pull.verbs();
+    policy
+}
+
+#[test]
+fn a_conflict_over_a_team_hides_no_change_of_the_groups_of_its_robots() {
+    let change = |group: &str, add: &[&str], remove: &[&str]| {
+        let names = |names: &[&str]| names.iter().map(ToString::to_string).collect();
+        access(AccessChange::ChangeGroup { group: group.into(), add: names(add), remove: names(remove) })
+    };
+    let mut source = two_teams();
+    let mut site = second_site();
+    site.ok(put_team("shop", team_of("olga", &["shop/**"])));
+    source.ok(put_robot("shop+reader", "shop/**"));
+    source.ok(put_robot("shop+banned", "shop/**"));
+    source.ok(change("readers", &["shop+reader"], &[]));
+    source.ok(access(put_policy("ban", denial("group:banned", "**"))));
+    site.ok(follow(&site, &source));
+
+    let quota = Some(TeamQuota { bytes: None, tags: Some(9) });
+    source.ok(put_team("shop", Team { quota, ..team_of("olga", &["shop/**"]) }));
+    source.ok(change("readers", &[], &["shop+reader"]));
+    source.ok(change("banned", &["shop+banned"], &[]));
+    site.ok(follow(&site, &source));
+
+    assert_eq!(definition(&site, Kind::Account, "shop+reader"), definition(&source, Kind::Account, "shop+reader"));
+    let Some(Definition::Account(banned)) = definition(&site, Kind::Account, "shop+banned") else { panic!() };
+    assert!(banned.is_disabled);
+}
+
+#[test]
+fn the_guards_of_an_object_that_cannot_follow_are_in_force_until_it_does() {
+    let guards = |site: &World| {
+        let found = definitions(site).into_iter().filter(|(key, _)| key.is_of_guards());
+        found.filter_map(|(_, item)| item.definition).collect::<Vec<_>>()
+    };
+    let clean_up = |more: &str| put_retention("r", retention(&format!("repositories: ['**'], untaggedFor: 7d{more}")));
+    let mut site = second_site();
+    site.ok(access(put_policy("p", policy("user:bob", "own/**", Role::Pull))));
+    site.ok(clean_up(""));
+
+    let write_once = vec![WriteOnce { repositories: vec!["shop/**".parse().unwrap()], tags: vec!["v*".into()] }];
+    let guarding = Policy { write_once, ..denial("user:paul", "shop/**") };
+    let mut whole = guarding.clone();
+    whole.rules.extend(policy("user:bob", "shop/**", Role::Push).rules);
+    let mut source = two_teams();
+    source.ok(access(put_policy("p", whole)));
+    source.ok(clean_up(", keep: ['v*'], mode: Remove"));
+    site.ok(follow(&site, &source));
+
+    let [Definition::Policy(found), Definition::Retention(keeping)] = &guards(&site)[..] else { panic!() };
+    assert_eq!((&found.rules, &found.write_once), (&guarding.rules, &guarding.write_once));
+    assert_eq!((keeping.mode, &keeping.keep[..]), (Mode::Report, &["v*".to_owned()][..]));
+
+    site.ok(access(AccessChange::DeletePolicy { name: "p".into() }));
+    site.ok(follow(&site, &source));
+    site.ok(manage("old", ReplicationChange::Detach));
+    assert_eq!(guards(&site), [Definition::Retention(keeping.clone())]);
+}
+
+#[test]
+fn a_person_who_was_deleted_and_has_logged_in_again_between_two_entries_loses_the_tokens_made_here() {
+    let mut source = World::new();
+    source.ok(access(AccessChange::PutIssuer { name: "corp".into(), issuer: issuer() }));
+    let pat = SessionIdentity {
+        subject: "corp:pat".into(),
+        name: None,
+        groups: ["corp:dev".to_owned()].into(),
+        proof: None,
+        issuer_version: Some(IssuerVersion { issuer: "corp".into(), version: source.position }),
+    };
+    let log_in = || session(&SessionSecret::new("corp:pat").unwrap(), pat.clone(), true);
+    let mut site = second_site();
+    source.ok(log_in());
+    site.ok(follow(&site, &source));
+    site.ok(access(token("corp:pat", "made-here")));
+
+    source.now = source.now.after(1);
+    source.ok(log_in());
+    site.ok(follow(&site, &source));
+    assert!(definition(&site, Kind::Token, "made-here").is_some());
+
+    source.ok(access(AccessChange::DeleteExternalUser { subject: "corp:pat".into() }));
+    source.ok(log_in());
+    site.ok(follow(&site, &source));
+    assert_eq!(definition(&site, Kind::Token, "made-here"), None);
+    assert_eq!(definition(&site, Kind::Person, "corp:pat"), definition(&source, Kind::Person, "corp:pat"));
+}
+
 #[test]
 fn a_person_that_the_source_has_deleted_is_deleted_here_with_the_tokens_made_here() {
     let mut site = second_site();
@@ -204,8 +301,7 @@ fn a_person_that_the_source_has_deleted_is_deleted_here_with_the_tokens_made_her
     };
 
     let key = Key(Kind::Person, "corp:pat".into());
-    let issuer =
-        (Key(Kind::Issuer, "corp".into()), Item::of(Definition::Issuer(Box::new(super::super::sessions::issuer()))));
+    let issuer = (Key(Kind::Issuer, "corp".into()), Item::of(Definition::Issuer(Box::new(issuer()))));
     send(&mut site, vec![issuer, (key.clone(), Item::of(Definition::Person(Box::new(person))))]);
     assert!(definition(&site, Kind::Person, "corp:pat").is_some());
     send(&mut site, vec![(key, Item::default())]);
