@@ -50,7 +50,7 @@ async fn commands_reach_the_leader_through_kubectl_also_if_the_first_pod_is_down
 #[ignore = "starts a cluster: make test-system ONLY=faults"]
 async fn backups_are_listed_with_their_retention_on_a_follower_that_has_the_certificate_of_an_administrator() {
     let cluster = Cluster::up(3, 1, &[]);
-    cluster.admin_ok(&["backup", "now", "--name", "first"]);
+    cluster.administer(&["backup", "now", "--name", "first"]);
     let leader = cluster.leader().await;
     let follower = ["index-1", "index-2"].into_iter().find(|name| *name != leader).unwrap();
 
