@@ -73,6 +73,9 @@ impl Upstream {
         if self.state.lock().unwrap().is_down {
             return response.status(503).body(Body::from("")).unwrap();
         }
+        if url.path().contains("/_roadstead/") {
+            return response.status(404).body(Body::from("")).unwrap();
+        }
         if url.path().contains("/blobs/") {
             let image = self.layers.iter().position(|layer| Digest::of(layer).to_string() == name).unwrap();
             let start =
