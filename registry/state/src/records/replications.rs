@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::records::record_cache::RecordCache;
 use crate::tables::{Records, RecordsError, Table, Transaction, decode, keys, load, prefix_end, scan_map, scan_named};
-use roadstead_protocol::access::pattern::Pattern;
+use roadstead_protocol::access::pattern::{Pattern, matches_any};
 use roadstead_protocol::replication::{Difference, Miss, ReplicationRecord, Task};
 use roadstead_types::repository_name::RepositoryName;
 
@@ -27,8 +27,8 @@ pub const DELETION_KIND: u8 = b'x';
 pub const MISS_KIND: u8 = b'm';
 /// The key in [`Table::Settings`] of the list of [`Scope`]s.
 pub const SCOPES_KEY: &str = "replications";
-/// The key there of the names of the replications that push.
-const OUTBOUND_KEY: &[u8] = b"replications/outbound";
+/// The key there of the names and the patterns of the replications that push.
+const OUTBOUND_KEY: &str = "replications/outbound";
 const MISSES_PER_QUERY: usize = if cfg!(test) { 2 } else { 1000 };
 
 /// What pushes and deletions must know of an unfinished replication. It is a setting, so reading it costs no lookup.
@@ -69,25 +69,33 @@ pub fn all(records: &dyn Records) -> Result<Vec<(String, ReplicationRecord)>, Re
     scan_named(records, Table::Replications, &[RECORD_KIND], usize::MAX)
 }
 
-/// The replications that push. Retention asks for each repository, and the records of all are too costly to scan that often.
-pub fn outbound(records: &dyn Records) -> Result<Vec<(String, ReplicationRecord)>, RecordsError> {
+/// The replications that push a repository. Retention asks for each one, and the records of all are too costly to read that often.
+pub fn outbound(
+    records: &dyn Records,
+    repository: &RepositoryName,
+) -> Result<Vec<(String, ReplicationRecord)>, RecordsError> {
+    type Listed = Vec<(String, Vec<Pattern>)>;
+    static OUTBOUND: LazyLock<RecordCache<Listed>> = LazyLock::new(|| RecordCache::new(Table::Settings));
     let mut found = Vec::new();
-    match load::<Vec<String>>(records, Table::Settings, OUTBOUND_KEY)? {
-        Some(names) => {
-            for name in names {
-                found.extend(get(records, &name)?.map(|record| (name, record)));
+    match OUTBOUND.load(records, OUTBOUND_KEY)? {
+        Some(listed) => {
+            for (name, _) in listed.iter().filter(|(_, patterns)| matches_any(patterns, repository.as_str())) {
+                found.extend(get(records, name)?.map(|record| (name.clone(), record)));
             }
         }
         None => found = all(records)?,
     }
-    found.retain(|(_, record)| record.replication.is_outbound);
+    found.retain(|(_, ReplicationRecord { replication, .. })| {
+        replication.is_outbound && matches_any(&replication.repositories, repository.as_str())
+    });
     Ok(found)
 }
 
 /// Lists the replications that push, after one was defined. The name of a deleted one does no harm there.
 pub fn list_outbound(transaction: &mut Transaction<'_>) -> Result<(), RecordsError> {
     let outbound = all(transaction)?.into_iter().filter(|(_, record)| record.replication.is_outbound);
-    transaction.save(Table::Settings, OUTBOUND_KEY, &outbound.map(|(name, _)| name).collect::<Vec<_>>());
+    let listed: Vec<_> = outbound.map(|(name, record)| (name, record.replication.repositories)).collect();
+    transaction.save(Table::Settings, OUTBOUND_KEY.as_bytes(), &listed);
     Ok(())
 }
 

@@ -6,7 +6,6 @@ use crate::features::relatives;
 use crate::features::replications::scopes::awaits_sync;
 use crate::records::{events, manifests, replications};
 use crate::tables::{Records, RecordsError};
-use roadstead_protocol::access::pattern::matches_any;
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::replication::{ATTACHMENT_PREFIX, MAX_DIFFERENCES, Replication, ReplicationRecord, Task};
 use roadstead_types::digest::Digest;
@@ -28,11 +27,8 @@ fn keeping(
     records: &dyn Records,
     repository: &RepositoryName,
 ) -> Result<Vec<(String, ReplicationRecord)>, RecordsError> {
-    let mut found = replications::outbound(records)?;
-    found.retain(|(_, ReplicationRecord { replication, finished, .. })| {
-        let keeps = !replication.follows_deletions && finished.is_none();
-        keeps && matches_any(&replication.repositories, repository.as_str())
-    });
+    let mut found = replications::outbound(records, repository)?;
+    found.retain(|(_, record)| !record.replication.follows_deletions && record.finished.is_none());
     Ok(found)
 }
 
