@@ -245,9 +245,18 @@ pub struct Miss {
 }
 
 /// Lists the replications, sorted by name.
-#[derive(Clone, Debug, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct ListReplications {
     pub allow_stale: bool,
+    /// Only the one with this name. A node of 0.4 lists all.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub only: Option<String>,
+}
+
+impl ListReplications {
+    pub fn only(name: &str) -> Self {
+        Self { allow_stale: false, only: Some(name.to_owned()) }
+    }
 }
 
 /// Returns the differences in the last report of a task.

@@ -136,14 +136,8 @@ async fn events(index: &Index) -> Vec<Event> {
 async fn watch(index: &Index, records: &mut Vec<ReplicationRecord>, is_done: impl Fn(&ReplicationRecord) -> bool) {
     while !records.last().is_some_and(&is_done) {
         sleep(Duration::from_millis(200)).await;
-        records.extend(
-            index
-                .query(ListReplications { allow_stale: false })
-                .await
-                .unwrap_or_default()
-                .pop()
-                .map(|(_, record)| record),
-        );
+        records
+            .extend(index.query(ListReplications::default()).await.unwrap_or_default().pop().map(|(_, record)| record));
     }
 }
 

@@ -38,7 +38,7 @@ pub(super) fn holder(id: u64) -> Holder {
 }
 
 pub(super) fn claim(world: &World, id: u64) -> Command {
-    let revision = world.ask(ListReplications { allow_stale: false })[0].1.revision;
+    let revision = world.ask(ListReplications::default())[0].1.revision;
     work(ReplicationCommand::Claim {
         holder: holder(id),
         revision,

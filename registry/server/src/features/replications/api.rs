@@ -124,7 +124,7 @@ async fn check(context: ApiContext<'_>, replication: &Replication, time: Duratio
 
 impl ResourceHandler for Replications {
     async fn all(context: ApiContext<'_>) -> ApiResult<Vec<NamedReplication>> {
-        let all = context.index.query(ListReplications { allow_stale: false }).await?;
+        let all = context.index.query(ListReplications::default()).await?;
         let mut named = Vec::new();
         for (name, record) in all {
             let lacks = followed::lacks(context.index, &name, &record).await?;

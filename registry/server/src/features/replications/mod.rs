@@ -141,7 +141,8 @@ impl Replicator {
 
     /// Returns the replications that have work, and no process that does it.
     async fn refresh(&self) -> Result<Vec<Arc<ActiveReplication>>, IndexError> {
-        let mut records = self.app.index.query_allow_stale(ListReplications { allow_stale: true }).await?.answer;
+        let mut records =
+            self.app.index.query_allow_stale(ListReplications { allow_stale: true, only: None }).await?.answer;
         records.retain(|(_, record)| record.finished.is_none());
         self.metrics.show(&records, self.app.index.time());
 
@@ -221,7 +222,7 @@ impl ActiveReplication {
     }
 
     async fn record(&self) -> Result<ReplicationRecord, CopyError> {
-        let mut all = self.index().query(ListReplications { allow_stale: false }).await?.into_iter();
+        let mut all = self.index().query(ListReplications::only(&self.name)).await?.into_iter();
         let found = all.find(|(_, record)| record.revision == self.revision && record.finished.is_none());
         found.map(|(_, record)| record).ok_or_else(|| CopyError::Stopped("the replication was changed".into()))
     }

@@ -95,7 +95,7 @@ impl HeldLease {
             // Before the record is read, so that it has their reports.
             self.running.retain(|_, (work, _)| !work.is_finished());
 
-            if let Ok(all) = self.active.index().query(ListReplications { allow_stale: false }).await {
+            if let Ok(all) = self.active.index().query(ListReplications::only(&self.active.name)).await {
                 let is_held = |record: &ReplicationRecord| {
                     record.lease.as_ref().is_some_and(|lease| lease.holder == self.holder.id)
                 };

@@ -27,7 +27,8 @@ impl Query for ListReplications {
     }
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        replications::all(records)
+        let Some(name) = &self.only else { return replications::all(records) };
+        Ok(Vec::from_iter(replications::get(records, name)?.map(|record| (name.clone(), record))))
     }
 }
 

@@ -61,7 +61,7 @@ fn a_replication_knows_of_a_restore_at_any_feature_level() {
             }
         }
         world.ok(define("old", ""));
-        let restored = world.ask(ListReplications { allow_stale: false })[0].1.restored;
+        let restored = world.ask(ListReplications::default())[0].1.restored;
         assert_eq!(restored >= Some(pushed), restored_at.is_some(), "{restored_at:?}");
     }
 }

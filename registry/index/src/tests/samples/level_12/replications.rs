@@ -212,7 +212,7 @@ fn snapshots_of_level_12_tell_what_a_replication_has_revoked_and_what_it_could_n
         let revoked = |repository| ListRevoked { repository: repository_name(repository) }.answer(&records).unwrap();
         assert_eq!(revoked("copy/app"), [signature("copy/app", "listed").digest], "{name}");
         assert!(revoked("site/app").is_empty(), "{name}");
-        let all = BTreeMap::from_iter(ListReplications { allow_stale: false }.answer(&records).unwrap());
+        let all = BTreeMap::from_iter(ListReplications::default().answer(&records).unwrap());
         assert_eq!(all["outer"].reports[&Task::Diff].coverage, Some(coverage()), "{name}");
         assert!(
             ListDifferences { name: "outer".into(), task: Task::Diff }.answer(&records).unwrap()[0].unseen,
