@@ -31,6 +31,15 @@ class Loads(TypedDict):
     many: Load
 
 
+class LargeLayer(TypedDict):
+    """All in bytes. The memory is the peak of the resident set."""
+
+    source_memory: int
+    site_memory: int
+    new: int
+    sent: int
+
+
 class Results(TypedDict):
     """Each mode has its figures by history."""
 
@@ -40,11 +49,14 @@ class Results(TypedDict):
     slow: dict[str, Times]
     fast: dict[str, Times]
     sites: dict[str, Loads]
+    large: LargeLayer | None
 
 
 SLOW_MEGABITS = 10
 SITES = 100
 SITES_AT_ONCE = 20
+LARGE_BYTES = 10**10
+NEW_ONE_IN = 32
 
 
 def later_bytes(series: list[Series]) -> tuple[int, int]:

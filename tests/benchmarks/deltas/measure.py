@@ -7,6 +7,7 @@ bytes   the bytes on the link for each build, with `deltas: always`, beside `sko
 slow    the time of one update at 10 Mbit/s, with the default and with `deltas: never`
 fast    the same on a link without a limit, in alternating pairs
 sites   the CPU time of the source for one site and for 100
+large   the memory for a layer of 10 GB, and what is sent again after a kill of each side; needs no corpus, but 45 GB in TMPDIR
 page    measures nothing, and writes the page again
 
 A mode replaces its own stored results, and keeps those of the others. CORPUS is a directory of corpus.py. You can add other histories to
@@ -28,6 +29,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+import large
 import page
 from builders import CommandError, run
 from figures import (
@@ -51,7 +53,7 @@ from oci_layout import Layout
 
 from registry import PATIENCE_SECONDS, MeasurementError, Registry, repository, serve
 
-MODES = ["bytes", "slow", "fast", "sites"]
+MODES = ["bytes", "slow", "fast", "sites", "large"]
 # The histories of the modes that measure a single update.
 ONE_DEPENDENCY = ["python-small", "node-small", "java-small"]
 # A site waits at this path for the next change, so a replay of it would not end.
@@ -238,11 +240,17 @@ def measure(benchmark: Benchmark, mode: str, histories: list[Layout], results: R
             results["fast"] = {history.name: benchmark.fast(history) for history in histories}
         case "sites":
             results["sites"] = {history.name: benchmark.loads(history) for history in histories}
+        case "large":
+            with scratch() as work:
+                results["large"] = large.measure(benchmark.program, work)
     results["runs"][mode] = describe_run(benchmark.program)
     print(f"{mode}: {time.monotonic() - start:.0f} s\n", flush=True)
 
 
 def select_histories(corpus: Path, mode: str, names: list[str] | None, build: int) -> list[Layout]:
+    if mode == "large":
+        return []
+
     everything = sorted(index.parent.name for index in corpus.glob("*/index.json"))
     histories = [Layout(corpus / name) for name in names or (everything if mode == "bytes" else ONE_DEPENDENCY)]
     if not histories:
@@ -277,7 +285,9 @@ def main() -> None:
         parser.error(f"could not run {arguments.program}; build it with `cargo build --release`")
 
     stored = arguments.output / "benchmarks/deltas.json"
-    results: Results = json.loads(stored.read_text()) if stored.exists() else Results(runs={}, bytes={}, slow={}, fast={}, sites={})
+    results = Results(runs={}, bytes={}, slow={}, fast={}, sites={}, large=None)
+    if stored.exists():
+        results.update(json.loads(stored.read_text()))
     benchmark = Benchmark(arguments.program.resolve(), arguments.build, arguments.pairs, arguments.warm)
     stored.parent.mkdir(parents=True, exist_ok=True)
     try:

@@ -6,9 +6,12 @@ from html import escape
 from pathlib import Path
 
 from figures import (
+    LARGE_BYTES,
+    NEW_ONE_IN,
     SITES,
     SITES_AT_ONCE,
     SLOW_MEGABITS,
+    LargeLayer,
     Loads,
     Results,
     Series,
@@ -51,10 +54,14 @@ the maximum in parentheses. The ratio is the median of the pairs."""
 MANY_SITES = f"""The requests of one site for that update are recorded, except its wait for changes. They are replayed against the source \
 once, and then {SITES} times, {SITES_AT_ONCE} at a time. The source is restarted before each of the two, so it has no delta in its cache."""
 
+LARGE = f"""An uncompressed layer of random bytes, in which one megabyte of each {NEW_ONE_IN} is new. The source is killed after a third \
+of the update, and the site after two thirds. The memory is the peak of the resident set of each process."""
+
 TAIL = """## Repeat it
 
 `make bench ONLY=deltas` first builds the corpus in `target/bench/corpus`, or in the directory `CORPUS`. That needs root on Debian, \
-with Python, npm, Maven, Go and cargo. Debian keeps no old packages, so its two histories differ from one month to the next.
+with Python, npm, Maven, Go and cargo. Debian keeps no old packages, so its two histories differ from one month to the next. \
+The large layer needs 45 GB of disk.
 
 `tests/benchmarks/deltas/measure.py --help` says how to run one measurement, and how to add your own images.
 """
@@ -111,6 +118,14 @@ def load_figures(measured: dict[str, Loads]) -> list[str]:
     return [table(["history", "one site, CPU s", f"{SITES} sites, CPU s", "ratio"], rows)]
 
 
+def large_figures(measured: LargeLayer | None) -> list[str]:
+    assert measured is not None
+    memory = [f"**{number(peak / (1 << 20))}**" for peak in (measured["source_memory"], measured["site_memory"])]
+    beyond = f"**{number(100 * (measured['sent'] / measured['new'] - 1))}**"
+    row = [*memory, megabytes(measured["new"]), megabytes(measured["sent"]), beyond]
+    return [table(["source, MiB", "site, MiB", "new, MB", "on the link, MB", "beyond the new bytes, %"], [row])]
+
+
 def plot_series(name: str, series: Series) -> list[str]:
     """A title, and a bar for each later build with the deltas in front of the whole layers. Each history has its own scale."""
     longest = max(series["whole"][1:] + series["deltas"][1:])
@@ -154,6 +169,7 @@ def write(directory: Path, results: Results) -> None:
         ("slow", f"One update at {SLOW_MEGABITS} Mbit/s", SLOW, lambda: time_figures(results["slow"])),
         ("fast", "A link without a limit", FAST, lambda: time_figures(results["fast"])),
         ("sites", f"{SITES} sites", MANY_SITES, lambda: load_figures(results["sites"])),
+        ("large", f"A layer of {LARGE_BYTES // 10**9} GB", LARGE, lambda: large_figures(results["large"])),
     ]
     for mode, title, method, figures in sections:
         paragraphs += [f"## {title}", method]

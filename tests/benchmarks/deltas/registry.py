@@ -45,6 +45,9 @@ class Registry:
         fields = Path(f"/proc/{self.pid}/stat").read_text().rsplit(")", 1)[1].split()
         return (int(fields[11]) + int(fields[12])) / os.sysconf("SC_CLK_TCK")
 
+    def peak_memory(self) -> int:
+        return int(Path(f"/proc/{self.pid}/status").read_text().split("VmHWM:")[1].split()[0]) << 10
+
     @contextmanager
     def request(
         self, method: str, path: str, body: BinaryIO | None = None, content_type: str = "application/octet-stream"
@@ -95,12 +98,15 @@ class Registry:
             if f"sha256:{hasher.hexdigest()}" != digest:
                 raise MeasurementError(f"{path} of {history.name} has arrived with other bytes")
 
-    def follow(self, link: Link, deltas: str | None) -> None:
+    def start_replication(self, link: Link, deltas: str | None) -> None:
         """Makes this registry a second site of the source behind the link. Without `deltas`, that field has its default."""
         definition = {"from": {"url": f"http://{link.address}"}, "deletions": "follow"} | ({"deltas": deltas} if deltas else {})
         file = self.data.with_suffix(".json")
         file.write_text(json.dumps(definition))
         self.administer("replication", "apply", REPLICATION, file)
+
+    def follow(self, link: Link, deltas: str | None) -> None:
+        self.start_replication(link, deltas)
         self.wait_until("follow its source", lambda: "Following" in self.administer("replication", "list"))
 
     def administer(self, *arguments: str | Path) -> str:
