@@ -313,6 +313,14 @@ pub struct ListRevoked {
     pub repository: RepositoryName,
 }
 
+/// Returns how a quota would refuse a blob, so that it is not downloaded in vain.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct CheckRoom {
+    pub repository: RepositoryName,
+    pub digest: Digest,
+    pub size: u64,
+}
+
 /// Returns those of some tags and manifests of a source that this registry has deleted, as far as it remembers.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct FindDeleted {

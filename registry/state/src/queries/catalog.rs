@@ -160,6 +160,7 @@ queries! {
         replication::ListReplications,
         replication::ListServed,
         replication::ListSpared,
+        replication::CheckRoom,
         replication::FindDeleted,
         replication::ListCopiedReferrers,
         replication::ListRevoked,

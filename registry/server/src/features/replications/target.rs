@@ -19,7 +19,7 @@ use roadstead_core::request_context::RequestContext;
 use roadstead_protocol::command::{Command, MountBlob, PutManifest};
 use roadstead_protocol::copy_error::{CopyError, CopyResult};
 use roadstead_protocol::query::{BlobRepositories, FindParts, GetManifest};
-use roadstead_protocol::replication::{CopyState, GetCopies};
+use roadstead_protocol::replication::{CheckRoom, CopyState, GetCopies};
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest;
 use roadstead_types::reference::Reference;
@@ -175,8 +175,15 @@ impl Target for IndexTarget<'_> {
             return Ok(context.submit(Command::MountBlob(mount)).await.map(drop)?);
         }
 
-        let _transfer = limits.transfer(size).await;
         let active = &self.repository.active;
+        // Each retry would download it again. Without an answer, the upload decides.
+        if let Some(size) = size
+            && let Ok(Some(refusal)) = active.index().query(CheckRoom { repository: name.clone(), digest, size }).await
+        {
+            return Err(refusal.into());
+        }
+
+        let _transfer = limits.transfer(size).await;
         let saved_before = active.savings.total();
         let mut received = self.receive(source, digest, size).await;
         // A delta may have given other bytes.

@@ -151,23 +151,24 @@ pub fn add_digest_usage(
     Ok(())
 }
 
-/// Whether a repository can link one more blob without exceeding a quota.
-pub fn has_room(
+/// Why a repository cannot link one more blob, if that would exceed a quota.
+pub fn refusal_of_blob(
     records: &dyn Records,
     name: &RepositoryName,
     digest: &Digest,
     size: u64,
-) -> Result<bool, RecordsError> {
-    for (_, record, share) in counting(records, Phase::Links, name, &keys::in_repository(name, digest))? {
+) -> Result<Option<Refusal>, RecordsError> {
+    for (quota, record, share) in counting(records, Phase::Links, name, &keys::in_repository(name, digest))? {
         let usage: Usage =
             load(records, Table::Usage, &quotas::usage_key(SHARE_USAGE_KEY, record.id, &share))?.unwrap_or_default();
-        if record.quota.bytes.is_some_and(|most| usage.bytes.saturating_add(size) > most)
+        let needed = usage.bytes.saturating_add(size);
+        if let Some(most) = record.quota.bytes.filter(|most| needed > *most)
             && records.get(Table::Usage, &quotas::digest_count_key(record.id, &share, digest))?.is_none()
         {
-            return Ok(false);
+            return Ok(Some(exceeded(&quota, &share, "bytes", needed, most)));
         }
     }
-    Ok(true)
+    Ok(None)
 }
 
 /// Subtracts a digest that was removed from a repository.

@@ -97,7 +97,7 @@ pub fn claim(transaction: &mut Transaction<'_>, entry: &Entry<'_>, claim: &Claim
     let wanted = listed(transaction, name, digest)?.filter(|_| !is_linked || intact.is_none());
     let Some(Listed { key, size, .. }) = wanted else { return Ok(Outcome::Done) };
 
-    if !is_linked && !quotas::has_room(transaction, name, digest, size)? {
+    if !is_linked && quotas::refusal_of_blob(transaction, name, digest, size)?.is_some() {
         return Ok(Outcome::NoSpace);
     }
 

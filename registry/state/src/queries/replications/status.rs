@@ -2,17 +2,18 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use crate::features::mirrors;
 use crate::features::replications::local_changes;
 use crate::features::replications::scopes::scope_of;
+use crate::features::{mirrors, quotas};
 use crate::queries::query::Query;
 use crate::records::events::{Change, Event};
 use crate::records::listing::MAX_SCANNED_RECORDS;
 use crate::records::{deleted, manifests, replications, tag_history};
 use crate::tables::{Records, RecordsError, Table, decode, keys, prefix_end, scan_keys, scan_map};
 use roadstead_protocol::access::pattern::matches_any;
+use roadstead_protocol::command::Refusal;
 use roadstead_protocol::replication::{
-    Copies, Difference, FindDeleted, GetCopies, InventoryItem, ListDifferences, ListEmptied, ListMisses,
+    CheckRoom, Copies, Difference, FindDeleted, GetCopies, InventoryItem, ListDifferences, ListEmptied, ListMisses,
     ListReplications, ListUploads, Miss, Phase, ReplicationRecord,
 };
 use roadstead_types::digest::Digest;
@@ -114,6 +115,15 @@ impl Query for FindDeleted {
             found.extend(is_deleted.then(|| item.clone()));
         }
         Ok(found)
+    }
+}
+
+impl Query for CheckRoom {
+    type Answer = Option<Refusal>;
+    const NAME: &'static str = "check_room";
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        quotas::refusal_of_blob(records, &self.repository, &self.digest, self.size)
     }
 }
 
