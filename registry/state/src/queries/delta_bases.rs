@@ -37,8 +37,12 @@ impl Query for FindBases {
         }
 
         let mut ordered = tag.map_or(Ok(Vec::new()), |tag| images_of_tag(records, name, &tag))?;
-        ordered.extend(newest);
-        let earlier = platforms(records, name, &ordered)?;
+        ordered.extend(&newest[arriving_platforms(records, name, &newest)?..]);
+        let mut earlier = platforms(records, name, &ordered)?;
+        // A mirror has the new image index already. Its other platforms are close in size, and in nothing else.
+        if let Some(own) = earlier.iter().find(|earlier| earlier.layers == image).map(|own| own.age) {
+            earlier.retain(|earlier| earlier.age != own);
+        }
         Ok(choose_bases(self.layer, &image, &earlier, &stored_sizes(records, name, &earlier)?))
     }
 }
@@ -61,6 +65,19 @@ fn newest_images(records: &dyn Records, name: &RepositoryName) -> Result<Vec<Dig
         })?;
     }
     keys.iter().rev().take(MAX_EARLIER_IMAGES).map(|key| image_ranks::sorted_digest(key)).collect()
+}
+
+/// How many of the newest images are probably other platforms of the new one: a replication copies those before their image index.
+fn arriving_platforms(records: &dyn Records, name: &RepositoryName, newest: &[Digest]) -> Result<usize, RecordsError> {
+    for (count, digest) in newest.iter().enumerate() {
+        if manifests::get(records, name, digest)?.is_some_and(|record| !record.children.is_empty()) {
+            return Ok(count);
+        }
+        if !tags::tags_of(records, name, digest, 1)?.is_empty() {
+            break;
+        }
+    }
+    Ok(0)
 }
 
 /// The platforms of some images that the repository has. The age of each is the place of its image in the list.

@@ -34,13 +34,17 @@ fn layer(application: u64, build: usize) -> Vec<u8> {
     gzip.finish().unwrap()
 }
 
-/// Pushes an image under a name such as `app:1`.
-async fn push(server: &Server, name: &str, layers: &[&[u8]]) -> Digest {
-    let (repository, tag) = name.split_once(':').unwrap();
+fn manifest_of(layers: &[&[u8]]) -> Value {
     let mut manifest = image("");
     manifest["layers"] =
         layers.iter().map(|layer| descriptor("application/vnd.oci.image.layer.v1.tar+gzip", layer)).collect();
+    manifest
+}
 
+/// Pushes an image under a name such as `app:1` or `app:sha256:…`.
+async fn push(server: &Server, name: &str, layers: &[&[u8]]) -> Digest {
+    let (repository, tag) = name.split_once(':').unwrap();
+    let manifest = manifest_of(layers);
     for blob in [b"{}".as_slice()].iter().chain(layers) {
         server.client().push_blob(repository, blob).await;
     }

@@ -1,7 +1,10 @@
 //! When replications and mirrors get deltas, against which bases, and how people see that.
 
+use serde_json::json;
+
 use super::super::second_site::FOLLOW;
 use super::*;
+use crate::support::digest_of;
 use crate::support::line::Line;
 use crate::web::Browser;
 
@@ -70,6 +73,59 @@ async fn a_second_site_finds_the_base_of_each_layer_among_the_images_of_other_ap
     let carried = line.take_carried();
     assert!(carried < LAYER_BYTES / 10, "{carried}");
     assert!(has_layer(&site, "app", &layer(2, 2)).await && has_layer(&site, "app", &layer(3, 2)).await);
+}
+
+async fn push_untagged(source: &Server, layer: &[u8]) -> Digest {
+    push(source, &format!("app:{}", digest_of(&manifest_of(&[layer]))), &[layer]).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn no_platform_of_a_new_image_becomes_the_base_of_another() {
+    let (source, to_site, second) = two_sites(&format!("{FOLLOW}, {ALWAYS}")).await;
+    let mirror = site(&[]).await;
+    let to_mirror = Line::to(source.address()).await;
+    cli(&mirror, "mirror apply far -", &format!("{{from: ['{}'], fresh: 0s, {ALWAYS}}}", to_mirror.url)).unwrap();
+
+    for build in [1, 2] {
+        to_site.take_carried();
+        to_mirror.take_carried();
+        // The layers of one build are closer in size than those of one platform.
+        let layers = [11, 12, 13].map(|platform| [noise(platform, 1_000_000), vec![0; 50_000 * build]].concat());
+        let mut entries = Vec::new();
+        for content in &layers {
+            push_untagged(&source, content).await;
+            eventually("the platform is copied", async || has_layer(&second, "app", content).await).await;
+            let manifest = manifest_of(&[content]);
+            entries.push(descriptor(manifest["mediaType"].as_str().unwrap(), manifest.to_string().as_bytes()));
+        }
+
+        let index =
+            json!({"schemaVersion": 2, "mediaType": "application/vnd.oci.image.index.v1+json", "manifests": entries});
+        source.client().put_manifest("app", "multi", &index).await.expect(201);
+        arrives(&second, "app", "multi", Some(digest_of(&index))).await;
+        arrives(&mirror, "far/app", "multi", Some(digest_of(&index))).await;
+        for content in &layers {
+            let platform = digest_of(&manifest_of(&[content]));
+            mirror.client().get(&format!("/v2/far/app/manifests/{platform}")).await.expect(200);
+            assert!(has_layer(&mirror, "far/app", content).await);
+        }
+    }
+
+    let carried = [to_site.take_carried(), to_mirror.take_carried()];
+    assert!(carried.iter().all(|bytes| *bytes < 300_000), "{carried:?}");
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_layer_that_a_quota_would_refuse_is_not_downloaded() {
+    let (source, line, site) = two_sites(&format!("{FOLLOW}, deltas: never")).await;
+    restrict(&site, "app").await;
+    let image = push(&source, "app:2", &[&layer(2, 1)]).await;
+    shows(&site, "quota small").await;
+    let carried = line.take_carried();
+    assert!(carried < LAYER_BYTES / 10, "{carried}");
+
+    cli(&site, "quota delete small", "").unwrap();
+    arrives(&site, "app", "2", Some(image)).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
