@@ -163,7 +163,8 @@ async fn run(rounds: u64, options: Options, mut disturb: impl AsyncFnMut(&mut Se
     let address = Arc::new(Mutex::new(server.url().to_owned()));
     let writers: Vec<_> =
         (0..WRITERS).map(|writer| tokio::spawn(write(address.clone(), ledger.clone(), writer))).collect();
-    for _ in 0..rounds {
+    // A busy machine needs more rounds for as many pushes.
+    for _ in (0..rounds * 10).take_while(|round| *round < rounds || ledger.pushes.load(Ordering::Relaxed) < rounds) {
         tokio::time::sleep(Duration::from_millis(30 + random.below(300))).await;
         disturb(&mut server, &mut random).await;
         server.url().clone_into(&mut address.lock().unwrap());
@@ -175,7 +176,7 @@ async fn run(rounds: u64, options: Options, mut disturb: impl AsyncFnMut(&mut Se
     }
     verify(&server, &ledger).await;
     let pushes = ledger.pushes.load(Ordering::Relaxed);
-    println!("{rounds} rounds, {pushes} pushes acknowledged, none lost");
+    println!("{pushes} pushes acknowledged, none lost");
     assert!(pushes >= rounds, "INVALID: too few pushes: {pushes}");
 }
 
