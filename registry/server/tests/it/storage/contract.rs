@@ -120,10 +120,10 @@ async fn check_abandoned_uploads(store: &dyn Store) {
     let mut writer = store.create(&key("left")).await.unwrap();
     writer.write(content(7 * MIB)).await.unwrap();
     std::mem::forget(writer);
-    assert_eq!(store.abort_stale("blobs/cluster/1/", Duration::ZERO).await.unwrap(), 1);
+    let abort = async || store.abort_stale("blobs/cluster/1/", Duration::ZERO).await.unwrap();
+    eventually("the upload is found", async || abort().await == 1).await;
     // A part that arrives late can create the upload again.
-    eventually("no upload is left", async || store.abort_stale("blobs/cluster/1/", Duration::ZERO).await.unwrap() == 0)
-        .await;
+    eventually("no upload is left", async || abort().await == 0).await;
 }
 
 #[tokio::test(flavor = "multi_thread")]
