@@ -30,7 +30,9 @@ impl Default for Scans {
 impl Scans {
     /// Answers in the current share. A caller that leaves while it waits costs nothing.
     pub async fn answer(&self, node: &Node, query: Box<dyn AnyQuery>) -> Result<AnyAnswer, IndexError> {
-        if let Some(answer) = small_view::answer_within(&node.view(), &*query, IN_PLACE_BYTES) {
+        if !query.needs().is_long
+            && let Some(answer) = small_view::answer_within(&node.view(), &*query, IN_PLACE_BYTES)
+        {
             return checked(node, answer);
         }
 

@@ -28,12 +28,13 @@ pub trait AnyQuery: Send + Sync {
     ) -> Result<AnyAnswer, String>;
 }
 
-/// What a query says about the state that may answer it. Each field is a method of [`Query`](crate::queries::query::Query).
+/// What a query says about the state that may answer it. Each field is an item of [`Query`](crate::queries::query::Query).
 #[derive(Clone, Copy, Debug)]
 pub struct Needs {
     pub can_be_final: bool,
     pub prefers_fresh: bool,
     pub is_scan: bool,
+    pub is_long: bool,
     pub accepts_stale: bool,
 }
 

@@ -40,6 +40,9 @@ pub trait Query: Listed + Serialize + DeserializeOwned + Send + Sync + 'static {
     /// This is only the default of [`Self::is_scan`], which callers must use.
     const IS_SCAN: bool = false;
 
+    /// Whether a scan is hardly ever small, so that an attempt on the thread of the request would be wasted.
+    const IS_LONG: bool = false;
+
     /// Answers from the state in `records`.
     ///
     /// # Errors
@@ -106,6 +109,7 @@ impl<Q: Query> AnyQuery for Q {
             can_be_final: self.can_be_final(),
             prefers_fresh: self.prefers_fresh(),
             is_scan: self.is_scan(),
+            is_long: Q::IS_LONG,
             accepts_stale: self.accepts_stale(),
         }
     }

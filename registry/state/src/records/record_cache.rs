@@ -9,7 +9,7 @@ use crate::tables::{Records, RecordsError, Table, decode};
 use roadstead_memory_cache::Cache;
 
 /// Smaller records are decoded in a few microseconds.
-const MIN_CACHED_RECORD_BYTES: usize = 1 << 10;
+const MIN_CACHED_RECORD_BYTES: usize = 256;
 /// The size of all encoded records. Decoded, they take about five times as much.
 const RECORD_CACHE_CAPACITY_BYTES: u64 = 8 << 20;
 

@@ -60,6 +60,7 @@ impl Query for RetentionScan {
     type Answer = ScanPage;
     const NAME: &'static str = "survey";
     const IS_SCAN: bool = true;
+    const IS_LONG: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let all = policies::of_repository(records, &self.repository)?;

@@ -147,6 +147,7 @@ impl Query for ReplayRetention {
     type Answer = Option<Vec<Replayed>>;
     const NAME: &'static str = "replay_retention";
     const IS_SCAN: bool = true;
+    const IS_LONG: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         Ok(replay_part(records, self, None, true)?.map(|part| part.gone))
@@ -157,6 +158,7 @@ impl Query for ReplayRetentionPart {
     type Answer = Option<ReplayedPart>;
     const NAME: &'static str = "replay_retention_part";
     const IS_SCAN: bool = true;
+    const IS_LONG: bool = true;
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         replay_part(records, &self.replay, self.last.as_ref(), false)
