@@ -91,8 +91,17 @@ pub fn taskset(id: u32, processors: &str) -> Result<()> {
 }
 
 pub fn kill_process(process: u32) -> Result<()> {
-    let status = std::process::Command::new("kill").args(["-9", &process.to_string()]).status()?;
-    ensure!(status.success(), "could not kill {process}");
+    signal(process, "KILL")
+}
+
+/// The process keeps its connections and answers nothing, as when its machine vanishes.
+pub fn pause_process(process: u32) -> Result<()> {
+    signal(process, "STOP")
+}
+
+fn signal(process: u32, name: &str) -> Result<()> {
+    let status = std::process::Command::new("kill").args(["-s", name, &process.to_string()]).status()?;
+    ensure!(status.success(), "could not send {name} to {process}");
     Ok(())
 }
 

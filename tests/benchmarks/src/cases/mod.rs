@@ -1,4 +1,4 @@
-//! The benchmark cases P1 to P47: what each does, its figures and its targets.
+//! The benchmark cases P1 to P49: what each does, its figures and its targets.
 
 mod blobs;
 mod buckets;
@@ -26,6 +26,7 @@ mod retention;
 mod rights;
 mod scale;
 mod second_site;
+mod sick_machines;
 mod tags;
 
 use std::time::Duration;
@@ -182,6 +183,8 @@ pub fn all() -> Vec<Case> {
         floods::BESIDE_PEERS,
         production::comparison::CASE,
         pushes::PROCESSOR,
+        sick_machines::CASE,
+        objects::TEAMS,
     ]
 }
 
@@ -223,7 +226,9 @@ mod tests {
         let time = Duration::from_millis(50);
         let plan = Plan { divisor: 10_000, runs: 1, time, fill_timeout: Duration::from_mins(1), floods: &[] };
         let data = tempfile::tempdir().unwrap();
-        for case in all().into_iter().filter(|case| case.needs.s3.is_none() && !matches!(case.work, Work::Clusters)) {
+        let waits_for_elections = [clusters::CASE.id, sick_machines::CASE.id];
+        for case in all().into_iter().filter(|case| case.needs.s3.is_none() && !waits_for_elections.contains(&case.id))
+        {
             let measured = runner::measure_case(&case, &programs, &plan, data.path(), None).await.unwrap();
             assert_eq!(measured.missing, [], "{}", case.id);
             let (_, figures) = &measured.runs[0];

@@ -1,4 +1,4 @@
-//! P40: what a push costs in a registry with as many robots and exceptions as it can have.
+//! P40, P49: what a push costs beside very many robots and exceptions, or beside hundreds of teams.
 
 use std::process::Command;
 use std::time::Duration;
@@ -17,6 +17,7 @@ use crate::server::{Product, Server};
 /// With the administrator and the robot that pushes, there are 100,000 accounts.
 const ROBOTS: usize = 99_998;
 const EXCEPTIONS: usize = 10_000;
+const TEAM_COUNT: usize = 300;
 const FILLING_CLIENTS: usize = 32;
 /// The registries take turns, so that both meet the same speed of the machine.
 const TURNS: usize = 10;
@@ -34,14 +35,34 @@ pub const OBJECTS: Case = Case {
     figures: &[EMPTY, FULL],
     targets: &[Target { figure: FULL, better: Better::Lower, baseline: Baseline::OwnFigure(EMPTY), ratio: 1.1 }],
     limit: None,
-    work: Work::Registries(|| Box::new(Objects::default())),
+    work: Work::Registries(|| Box::new(Objects::new(Filling::RobotsAndExceptions))),
 };
 
-#[derive(Default)]
+pub const TEAMS: Case = Case {
+    id: "P49",
+    title: "Pushes beside 300 teams",
+    description: "a robot pushes small images, in turns to a registry without teams and to one of 300 teams in another \
+                  registry. Each has members, a quota and a retention policy",
+    work: Work::Registries(|| Box::new(Objects::new(Filling::Teams))),
+    ..OBJECTS
+};
+
+enum Filling {
+    RobotsAndExceptions,
+    Teams,
+}
+
 struct Objects {
+    filling: Filling,
     empty: Option<Server>,
     /// The `Authorization` headers for the empty registry and for the full one.
     robots: [String; 2],
+}
+
+impl Objects {
+    fn new(filling: Filling) -> Self {
+        Self { filling, empty: None, robots: Default::default() }
+    }
 }
 
 async fn robot(server: &Server) -> Result<String> {
@@ -52,6 +73,35 @@ async fn define(connection: &mut Connection, method: Method, path: &str, body: V
     let spec = RequestSpec { content_type: Some("application/json"), ..RequestSpec::new(method, path) };
     let response = connection.call(spec, body.to_string().into()).await?;
     ensure!(response.status.is_success(), "{path}: {} {:?}", response.status, response.body);
+    Ok(())
+}
+
+async fn define_robots_and_exceptions(clients: &mut [Connection], plan: &Plan) -> Result<()> {
+    run(clients, Until::Started(plan.count(ROBOTS)), async |it, number| {
+        let grants = json!([{ "repositories": "team/**", "verbs": ["pull"] }]);
+        define(it, Method::POST, "/api/v1/robots", json!({ "name": format!("r{number}"), "grants": grants })).await
+    })
+    .await?;
+    let expires = String::from_utf8(Command::new("date").args(["-u", "-d", "+30 days", "+%F"]).output()?.stdout)?;
+    run(clients, Until::Started(plan.count(EXCEPTIONS)), async |it, number| {
+        let advisory = format!("CVE-2026-{number:05}");
+        let exception =
+            json!({ "advisory": advisory, "repositories": ["team/**"], "reason": "unused", "expires": expires.trim() });
+        define(it, Method::PUT, &format!("/api/v1/exceptions/e{number}"), exception).await
+    })
+    .await?;
+    Ok(())
+}
+
+/// The first one owns the repository that the robot pushes to.
+async fn define_teams(clients: &mut [Connection], plan: &Plan) -> Result<()> {
+    run(clients, Until::Started(plan.count(TEAM_COUNT)), async |it, number| {
+        let name = if number == 0 { "team".to_owned() } else { format!("team-{number}") };
+        let members = json!([{ "subjects": [format!("group:{name}")], "role": "push" }]);
+        let team = json!({ "members": members, "quota": { "bytes": "100Gi" }, "retention": { "untaggedFor": "7d" } });
+        define(it, Method::PUT, &format!("/api/v1/teams/{name}"), team).await
+    })
+    .await?;
     Ok(())
 }
 
@@ -76,19 +126,10 @@ impl Workload for Objects {
         for client in &mut clients {
             client.authorization = Some(administrator.clone());
         }
-        run(&mut clients, Until::Started(plan.count(ROBOTS)), async |it, number| {
-            let grants = json!([{ "repositories": "team/**", "verbs": ["pull"] }]);
-            define(it, Method::POST, "/api/v1/robots", json!({ "name": format!("r{number}"), "grants": grants })).await
-        })
-        .await?;
-        let expires = String::from_utf8(Command::new("date").args(["-u", "-d", "+30 days", "+%F"]).output()?.stdout)?;
-        run(&mut clients, Until::Started(plan.count(EXCEPTIONS)), async |it, number| {
-            let advisory = format!("CVE-2026-{number:05}");
-            let exception =
-                json!({ "advisory": advisory, "repositories": ["team/**"], "reason": "unused", "expires": expires.trim() });
-            define(it, Method::PUT, &format!("/api/v1/exceptions/e{number}"), exception).await
-        })
-        .await?;
+        match self.filling {
+            Filling::RobotsAndExceptions => define_robots_and_exceptions(&mut clients, plan).await?,
+            Filling::Teams => define_teams(&mut clients, plan).await?,
+        }
         fill::wait_until_idle(server, plan).await?;
         Ok(None)
     }

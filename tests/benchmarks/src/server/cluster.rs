@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
+use std::time::Duration;
 
 use anyhow::{Context, Result, ensure};
 use serde::Deserialize;
@@ -84,7 +85,7 @@ impl<'a> Cluster<'a> {
         Ok(output.stdout)
     }
 
-    fn process_id(&self, name: &str) -> Result<u32> {
+    pub fn process_id(&self, name: &str) -> Result<u32> {
         Ok(std::fs::read_to_string(self.directory.join(format!("{name}.pid")))?.trim().parse()?)
     }
 
@@ -95,24 +96,58 @@ impl<'a> Cluster<'a> {
     /// Kills a registry process, and starts one with an empty data directory in its place.
     pub async fn replace_registry(&self, registry: usize) -> Result<()> {
         let name = format!("registry-{}", registry + 1);
-        let run = async |verb: &str| {
-            let mut script = Command::new(self.script);
-            let status =
-                script.args([verb, &name, "--dir"]).arg(&self.directory).stderr(Stdio::null()).status().await?;
-            ensure!(status.success(), "could not {verb} {name}");
-            Ok(())
-        };
         kill_process(self.registry_id(registry)?)?;
         // Waits for its end.
-        run("stop").await?;
+        self.run("stop", &name, &[]).await?;
         std::fs::remove_dir_all(self.directory.join(&name))?;
         std::fs::create_dir(self.directory.join(&name))?;
-        run("start").await
+        self.run("start", &name, &[]).await
+    }
+
+    async fn run(&self, verb: &str, name: &str, environment: &[(&str, &Path)]) -> Result<()> {
+        let mut script = Command::new(self.script);
+        script.args([verb, name, "--dir"]).arg(&self.directory).envs(environment.iter().copied());
+        ensure!(script.stderr(Stdio::null()).status().await?.success(), "could not {verb} {name}");
+        Ok(())
+    }
+
+    /// Restarts the index nodes so that [`Self::delay_fsyncs`] works.
+    pub async fn prepare_slow_disks(&self) -> Result<()> {
+        let library = self.directory.join("slow_disk.so");
+        let source = self.script.with_file_name("lib/slow_disk.c");
+        let built = Command::new("cc").args(["-shared", "-fPIC", "-o"]).arg(&library).arg(source).status().await?;
+        ensure!(built.success(), "could not build {}", library.display());
+
+        for name in node_names() {
+            self.run("stop", &name, &[]).await?;
+            self.run("start", &name, &[("LD_PRELOAD", &library), ("FSYNC_DELAY_FILE", &self.delay_file(&name))])
+                .await?;
+        }
+        Ok(())
+    }
+
+    fn delay_file(&self, name: &str) -> PathBuf {
+        self.directory.join(format!("{name}.delay"))
+    }
+
+    pub fn delay_fsyncs(&self, name: &str, delay: Duration) -> Result<()> {
+        Ok(std::fs::write(self.delay_file(name), delay.as_millis().to_string())?)
+    }
+
+    /// The names of the index nodes, the leader first.
+    pub async fn nodes_by_role(&self) -> Result<Vec<String>> {
+        let status: Status = serde_json::from_slice(&self.administer(&["index", "status", "--json"]).await?)?;
+        let leader = status.members.into_iter().find(|member| member.leads).context("the index has no leader")?;
+        let mut names: Vec<_> = node_names().collect();
+        names.sort_by_key(|name| Some(name.as_str()) != leader.name.split(':').next());
+        Ok(names)
     }
 
     pub async fn leader(&self) -> Result<u32> {
-        let status: Status = serde_json::from_slice(&self.administer(&["index", "status", "--json"]).await?)?;
-        let leader = status.members.into_iter().find(|member| member.leads).context("the index has no leader")?;
-        self.process_id(leader.name.split(':').next().unwrap_or_default())
+        self.process_id(&self.nodes_by_role().await?[0])
     }
+}
+
+fn node_names() -> impl Iterator<Item = String> {
+    (1..=NODES).map(|number| format!("index-{number}"))
 }
