@@ -61,7 +61,7 @@ pub const DRAFT_LEVEL: u32 = 13;
 
 /// The draft of [`DRAFT_LEVEL`] that this build reads and writes. Increase it when you change what that level stores, or what its entries
 /// do: data of another draft is refused.
-pub const DRAFT: u32 = 24;
+pub const DRAFT: u32 = 25;
 
 /// The level of the previous release. No registry serves below it: older data is replayed, and raised when it is opened.
 pub const OLDEST_SERVED_LEVEL: u32 = RELEASE_0_4_LEVEL;

@@ -313,6 +313,13 @@ pub struct ListRevoked {
     pub repository: RepositoryName,
 }
 
+/// Whether a repository has an intact blob only for an image whose deletion it has followed. Clients do not see that blob.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+pub struct IsWithheld {
+    pub repository: RepositoryName,
+    pub digest: Digest,
+}
+
 /// Returns how a quota would refuse a blob, so that it is not downloaded in vain.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct CheckRoom {

@@ -3,6 +3,7 @@
 use crate::command_error::CommandError;
 use crate::entry::Entry;
 use crate::features::objects;
+use crate::features::replications::local_changes::is_by_replication;
 use crate::operations::uploads;
 use crate::records::blobs::{self, Blob};
 use crate::records::links;
@@ -15,7 +16,8 @@ use roadstead_types::repository_name::RepositoryName;
 
 /// Whether the repository links the blob and its bytes are undamaged.
 fn has_intact_blob(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<bool, RecordsError> {
-    Ok(links::get(records, name, digest)?.is_some() && blobs::get(records, digest)?.is_some_and(|blob| !blob.damaged))
+    Ok(links::served(records, name, digest)?.is_some()
+        && blobs::get(records, digest)?.is_some_and(|blob| !blob.damaged))
 }
 
 pub fn commit(
@@ -67,9 +69,12 @@ pub fn commit(
 pub fn mount(transaction: &mut Transaction<'_>, entry: &Entry<'_>, mount: &MountBlob) -> Result<Outcome, CommandError> {
     let blob = blobs::get(transaction, &mount.digest)?.ok_or(Refusal::MountSourceUnknown)?;
     for from in std::iter::once(&mount.repository).chain(&mount.from) {
-        if let Some(link) = links::get(transaction, from, &mount.digest)? {
-            // Otherwise it would count for the source again.
-            if !link.is_set_aside {
+        // A replication has asked its source for the blob.
+        if let Some(link) = links::get(transaction, from, &mount.digest)?
+            && (!link.is_withheld || is_by_replication(transaction, entry, &mount.repository)?)
+        {
+            // Otherwise the source would count or serve it again.
+            if !link.is_set_aside && !link.is_withheld {
                 operations::links::add_or_renew(transaction, entry, from, &mount.digest, blob.size)?;
             }
             operations::links::add_or_renew(transaction, entry, &mount.repository, &mount.digest, blob.size)?;

@@ -4,6 +4,8 @@
 //!
 //! Deleted manifests that undo can restore hold the links of their blobs. A link that only they need is set aside: it stays, but counts
 //! neither for the repository nor for its quotas.
+//!
+//! A copy withholds the links of an image whose deletion it follows: undo can restore it, but no client gets its blobs by their digests.
 
 use crate::command_error::CommandError;
 use crate::entry::Entry;
@@ -133,7 +135,7 @@ fn set_aside(
     settings::update_counts(transaction, |counts| counts.deleted_bytes += size)
 }
 
-/// Counts a link again that was set aside. The caller saves it.
+/// Counts and serves a link again. The caller saves it.
 fn take_back(
     transaction: &mut Transaction<'_>,
     now: Time,
@@ -141,6 +143,7 @@ fn take_back(
     digest: &Digest,
     link: &mut Link,
 ) -> Result<(), RecordsError> {
+    link.is_withheld = false;
     if !std::mem::take(&mut link.is_set_aside) {
         return Ok(());
     }
@@ -172,6 +175,18 @@ pub(super) fn hold(
     }
     links::save(transaction, name, digest, &link);
     Ok(true)
+}
+
+/// Hides a link from clients, unless a manifest references it.
+pub(super) fn withhold(
+    transaction: &mut Transaction<'_>,
+    name: &RepositoryName,
+    digest: &Digest,
+) -> Result<(), RecordsError> {
+    if let Some(link) = links::served(transaction, name, digest)?.filter(|link| link.references == 0) {
+        links::save(transaction, name, digest, &Link { is_withheld: true, ..link });
+    }
+    Ok(())
 }
 
 /// Releases the hold of a deleted manifest. With the last one, the grace period begins.
@@ -317,15 +332,15 @@ pub fn remove_referenced(
 }
 
 pub fn renew(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &BlobLink) -> Result<Outcome, CommandError> {
-    let link =
-        links::get(transaction, &name.repository, &name.digest)?.ok_or(Refusal::BlobUnknown { digest: name.digest })?;
+    let link = links::served(transaction, &name.repository, &name.digest)?
+        .ok_or(Refusal::BlobUnknown { digest: name.digest })?;
     restart_grace(transaction, entry, &name.repository, &name.digest, link);
     Ok(Outcome::Done)
 }
 
 /// Deletes a blob from one repository on a client's request, without a grace period. Other repositories keep it.
 pub fn delete(transaction: &mut Transaction<'_>, entry: &Entry<'_>, name: &BlobLink) -> Result<Outcome, CommandError> {
-    match links::get(transaction, &name.repository, &name.digest)? {
+    match links::served(transaction, &name.repository, &name.digest)? {
         None => Err(Refusal::BlobUnknown { digest: name.digest }.into()),
         Some(link) if link.references > 0 => Err(Refusal::BlobInUse { digest: name.digest }.into()),
         Some(_) => {

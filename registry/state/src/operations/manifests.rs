@@ -13,7 +13,7 @@ use crate::records::mirrors::keys::{MirrorKey, mirror_of};
 use crate::records::queue::{self, Item};
 use crate::records::quotas::Phase;
 use crate::records::{blobs, events, links, mirrors, pulls, referrers, repositories, retention, settings, tags};
-use crate::tables::{Records, RecordsError, Table, Transaction, exists, keys};
+use crate::tables::{Records, RecordsError, Table, Transaction, keys};
 use crate::{features, operations};
 use roadstead_protocol::command::{DeleteManifest, ManifestPart, Outcome, PutManifest, Refusal};
 use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_3_LEVEL};
@@ -35,10 +35,14 @@ fn check_parts(records: &dyn Records, put: &PutManifest) -> Result<BTreeSet<Dige
 
     let blobs = put.blobs.iter().map(|part| (part, put.sparse));
     for (part, may_lack) in blobs.chain(put.foreign.iter().map(|part| (part, true))) {
-        if !exists(records, Table::Links, &keys::in_repository(&put.repository, &part.digest))? {
-            if !may_lack {
-                missing.push(part.digest);
-            }
+        let Some(link) = links::get(records, &put.repository, &part.digest)? else {
+            missing.extend((!may_lack).then_some(part.digest));
+            continue;
+        };
+
+        // Any reference would let clients see it again.
+        if link.is_withheld {
+            missing.push(part.digest);
         } else if let Some(blob) = blobs::get(records, &part.digest)? {
             if blob.size != part.size {
                 return Err(differs(part, blob.size));

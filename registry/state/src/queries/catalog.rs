@@ -161,6 +161,7 @@ queries! {
         replication::ListServed,
         replication::ListSpared,
         replication::CheckRoom,
+        replication::IsWithheld,
         replication::FindDeleted,
         replication::ListCopiedReferrers,
         replication::ListRevoked,

@@ -103,7 +103,7 @@ impl Query for GetBlob {
     const NAME: &'static str = "get_blob";
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
-        let Some(link) = links::get(records, &self.repository, &self.digest)? else {
+        let Some(link) = links::served(records, &self.repository, &self.digest)? else {
             return not_found(records, &self.repository);
         };
         let Some(blob) = blobs::get(records, &self.digest)? else {
@@ -137,7 +137,7 @@ impl Query for FindParts {
 
     fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
         let find = |digest| {
-            let is_linked = exists(records, Table::Links, &keys::in_repository(&self.repository, digest))?;
+            let is_linked = links::served(records, &self.repository, digest)?.is_some();
             Ok(StoredSizes {
                 blob: if is_linked { blobs::get(records, digest)?.map(|blob| blob.size) } else { None },
                 manifest: manifests::get(records, &self.repository, digest)?.map(|manifest| manifest.size),

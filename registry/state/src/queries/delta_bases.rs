@@ -116,7 +116,7 @@ fn stored_sizes(
     let digests: BTreeSet<_> = images.iter().flat_map(|image| &image.layers).map(|layer| layer.digest).collect();
     let mut sizes = BTreeMap::new();
     for digest in digests {
-        if links::get(records, name, &digest)?.is_some() {
+        if links::served(records, name, &digest)?.is_some() {
             sizes.extend(blobs::get(records, &digest)?.filter(|blob| !blob.damaged).map(|blob| (digest, blob.size)));
         }
     }

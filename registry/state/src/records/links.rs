@@ -27,6 +27,9 @@ pub struct Link {
     pub due: Option<Time>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_set_aside: bool,
+    /// The source of a copy has deleted the last image that needs the blob, perhaps for a secret in it. Clients do not see this link.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub is_withheld: bool,
     /// The id of the fill by which a mirror has got the blob.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fill: Option<u64>,
@@ -34,6 +37,11 @@ pub struct Link {
 
 pub fn get(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<Option<Link>, RecordsError> {
     load(records, Table::Links, &keys::in_repository(name, digest))
+}
+
+/// The link, if clients see it.
+pub fn served(records: &dyn Records, name: &RepositoryName, digest: &Digest) -> Result<Option<Link>, RecordsError> {
+    Ok(get(records, name, digest)?.filter(|link| !link.is_withheld))
 }
 
 pub fn save(transaction: &mut Transaction<'_>, name: &RepositoryName, digest: &Digest, link: &Link) {

@@ -19,7 +19,7 @@ use roadstead_core::request_context::RequestContext;
 use roadstead_protocol::command::{Command, MountBlob, PutManifest};
 use roadstead_protocol::copy_error::{CopyError, CopyResult};
 use roadstead_protocol::query::{BlobRepositories, FindParts, GetManifest};
-use roadstead_protocol::replication::{CheckRoom, CopyState, GetCopies};
+use roadstead_protocol::replication::{CheckRoom, CopyState, GetCopies, IsWithheld};
 use roadstead_types::digest::Digest;
 use roadstead_types::manifest;
 use roadstead_types::reference::Reference;
@@ -71,7 +71,13 @@ impl IndexTarget<'_> {
         let Some(name) = all.into_iter().find(|name| active.replication.source_name(name).is_some()) else {
             return Ok(None);
         };
-        Ok(has_intact_blob(self.context(), &name, digest).await?.then_some(name))
+        if has_intact_blob(self.context(), &name, digest).await? {
+            return Ok(Some(name));
+        }
+
+        // Without an answer, it is downloaded.
+        let is_withheld = active.index().query(IsWithheld { repository: name.clone(), digest }).await;
+        Ok(matches!(is_withheld, Ok(true)).then_some(name))
     }
 
     /// The upload that an earlier attempt has left, or a new one. Also returns its offset.

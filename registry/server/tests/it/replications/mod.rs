@@ -25,6 +25,7 @@ mod served;
 mod sources;
 mod uncopied_tags;
 mod untagged;
+mod withheld;
 
 use serde_json::Value;
 

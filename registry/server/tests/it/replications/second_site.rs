@@ -17,23 +17,6 @@ pub async fn pair() -> (Server, Server) {
 }
 
 #[tokio::test]
-async fn a_permanent_deletion_names_the_command_that_removes_the_layer_from_a_second_site() {
-    let (primary, second) = pair().await;
-    let layer = format!("/v2/app/blobs/{}", Digest::of(b"one"));
-    let output = cli(&primary, "image delete app:1 --now --yes", "").unwrap();
-    arrives(&second, "app", "1", None).await;
-    second.client().get(&layer).await.expect(200);
-
-    let (_, rest) = output.split_once("has a copy, run `roadstead ").unwrap();
-    let (command, _) = rest.split_once('`').unwrap();
-    cli(&second, &format!("{command} --yes"), "").unwrap();
-    second.client().get(&layer).await.expect(404);
-
-    let next = primary.client().push_image("app", "2", "two").await;
-    arrives(&second, "app", "2", Some(next)).await;
-}
-
-#[tokio::test]
 async fn a_second_site_changes_only_with_its_primary_and_takes_over_without_it() {
     let (mut primary, second) = pair().await;
     let one = digest(&second, "app", "1").await;

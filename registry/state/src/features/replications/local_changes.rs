@@ -28,6 +28,15 @@ impl Scope {
     }
 }
 
+/// Whether the entry comes from the replication that copies to the repository.
+pub fn is_by_replication(
+    records: &dyn Records,
+    entry: &Entry<'_>,
+    name: &RepositoryName,
+) -> Result<bool, RecordsError> {
+    Ok(Scope::of_entry(records, entry, name)?.is_some_and(|scope| entry.who == Some(&subject_of(&scope.name))))
+}
+
 pub fn push_refusal(
     records: &dyn Records,
     entry: &Entry<'_>,

@@ -15,7 +15,7 @@ use crate::records::tags::{self, Copied};
 use crate::tables::{RecordsError, Table, Transaction, keys};
 use roadstead_protocol::changes::Changed;
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
+use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_4_LEVEL};
 use roadstead_protocol::replication::{
     Commit, CopyState, InventoryItem, MAX_COMMITTED_ITEMS, Phase, ReplicationRecord, Task, subject_of,
 };
@@ -140,13 +140,28 @@ pub(super) fn apply(
             {
                 items.push(item);
             } else {
-                operations::manifests::remove(transaction, entry, repository, digest, entry.time)?;
+                follow_deletion(transaction, entry, repository, digest)?;
             }
         }
         if items.len() == before {
             return Ok(Outcome::Changed(changed));
         }
     }
+}
+
+/// Nothing tells whether the source has deleted the manifest for good, or will. So its blobs are withheld at once.
+fn follow_deletion(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    name: &RepositoryName,
+    digest: &Digest,
+) -> Result<(), RecordsError> {
+    let Some(manifest) = manifests::get(transaction, name, digest)? else { return Ok(()) };
+    operations::manifests::remove(transaction, entry, name, digest, entry.time)?;
+    if entry.level < DRAFT_LEVEL {
+        return Ok(());
+    }
+    manifest.blobs.iter().try_for_each(|blob| operations::links::withhold(transaction, name, blob))
 }
 
 /// A source without the referrers API lists them in an image index under a tag. Such a list must not keep a revoked one here.

@@ -8,13 +8,13 @@ use crate::features::{mirrors, quotas};
 use crate::queries::query::Query;
 use crate::records::events::{Change, Event};
 use crate::records::listing::MAX_SCANNED_RECORDS;
-use crate::records::{deleted, manifests, replications, tag_history};
+use crate::records::{blobs, deleted, links, manifests, replications, tag_history};
 use crate::tables::{Records, RecordsError, Table, decode, keys, prefix_end, scan_keys, scan_map};
 use roadstead_protocol::access::pattern::matches_any;
 use roadstead_protocol::command::Refusal;
 use roadstead_protocol::replication::{
-    CheckRoom, Copies, Difference, FindDeleted, GetCopies, InventoryItem, ListDifferences, ListEmptied, ListMisses,
-    ListReplications, ListUploads, Miss, Phase, ReplicationRecord,
+    CheckRoom, Copies, Difference, FindDeleted, GetCopies, InventoryItem, IsWithheld, ListDifferences, ListEmptied,
+    ListMisses, ListReplications, ListUploads, Miss, Phase, ReplicationRecord,
 };
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
@@ -115,6 +115,16 @@ impl Query for FindDeleted {
             found.extend(is_deleted.then(|| item.clone()));
         }
         Ok(found)
+    }
+}
+
+impl Query for IsWithheld {
+    type Answer = bool;
+    const NAME: &'static str = "is_withheld";
+
+    fn answer(&self, records: &dyn Records) -> Result<Self::Answer, RecordsError> {
+        Ok(links::get(records, &self.repository, &self.digest)?.is_some_and(|link| link.is_withheld)
+            && blobs::get(records, &self.digest)?.is_some_and(|blob| !blob.damaged))
     }
 }
 
