@@ -28,7 +28,8 @@ use crate::kubernetes::stable_text::stable_text;
 use crate::registry::admin_client::find_leader;
 use crate::registry::observe;
 use crate::runtime::clock::now;
-use crate::runtime::operator::{ControllerError, NAMESPACE_BUSY_RETRY, Operator, remove_metrics_of_deleted};
+use crate::runtime::namespace_limit::busy_retry;
+use crate::runtime::operator::{ControllerError, Operator, remove_metrics_of_deleted};
 use crate::runtime::problem::Problem;
 use crate::runtime::progress::{self, Unfinished};
 use crate::runtime::reconcile_error::ReconcileError;
@@ -77,7 +78,7 @@ pub async fn run(operator: Operator, namespace: Option<String>) {
 
 async fn reconcile(watched: Arc<Watched>, operator: Arc<Operator>) -> Result<Action, ControllerError> {
     let Some(_slot) = operator.namespace_limit.acquire(&watched.namespace().unwrap_or_default()) else {
-        return Ok(Action::requeue(NAMESPACE_BUSY_RETRY));
+        return Ok(Action::requeue(busy_retry()));
     };
     tokio::time::timeout(BACKUP_RECONCILE_TIMEOUT, Box::pin(reconcile_object(&watched, &operator)))
         .await

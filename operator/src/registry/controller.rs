@@ -22,9 +22,8 @@ use crate::kubernetes::error_text::error_text;
 use crate::kubernetes::names::REGISTRY_LABEL;
 use crate::kubernetes::requests::{WATCH_PAGE_SIZE, api};
 use crate::runtime::clock::now;
-use crate::runtime::operator::{
-    BLOCKED_RETRY, ControllerError, NAMESPACE_BUSY_RETRY, Operator, RESYNC_INTERVAL, remove_metrics_of_deleted,
-};
+use crate::runtime::namespace_limit::busy_retry;
+use crate::runtime::operator::{BLOCKED_RETRY, ControllerError, Operator, RESYNC_INTERVAL, remove_metrics_of_deleted};
 use crate::runtime::problem::Problem;
 use crate::runtime::shutdown;
 use crate::runtime::watch_errors::WatchErrors;
@@ -117,7 +116,7 @@ fn labeled_registry(object: impl ResourceExt) -> Option<ObjectRef<Watched>> {
 async fn reconcile(watched: Arc<Watched>, reconciler: Arc<Reconciler>) -> Result<Action, ControllerError> {
     let operator = &reconciler.operator;
     let Some(_slot) = operator.namespace_limit.acquire(&watched.namespace().unwrap_or_default()) else {
-        return Ok(Action::requeue(NAMESPACE_BUSY_RETRY));
+        return Ok(Action::requeue(busy_retry()));
     };
 
     let started = now();

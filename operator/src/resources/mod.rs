@@ -35,7 +35,7 @@ use k8s_openapi::api::core::v1::Secret;
 use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::core::PartialObjectMeta;
 use kube::runtime::controller::{Action, Controller};
-use kube::runtime::reflector::ObjectRef;
+use kube::runtime::reflector::{ObjectRef, Store};
 use kube::runtime::{Config, watcher};
 use kube::{Resource, ResourceExt};
 use roadstead_api::exceptions::Exception;
@@ -56,7 +56,8 @@ use crate::kubernetes::names::{ACCESS_FINALIZER, ROBOT_LABEL};
 use crate::kubernetes::requests::{WATCH_PAGE_SIZE, api};
 use crate::registry::admin_client::AdminClient;
 use crate::runtime::clock::now;
-use crate::runtime::operator::{BLOCKED_RETRY, ControllerError, NAMESPACE_BUSY_RETRY, Operator, RESYNC_INTERVAL};
+use crate::runtime::namespace_limit::{NamespaceLimit, busy_retry};
+use crate::runtime::operator::{BLOCKED_RETRY, ControllerError, Operator, RESYNC_INTERVAL};
 use crate::runtime::problem::Problem;
 use crate::runtime::reconcile_error::ReconcileError;
 use crate::runtime::shutdown;
@@ -70,6 +71,9 @@ pub const ADOPT_ANNOTATION: &str = "roadstead.dev/adopt";
 const EVENT_ACTION: &str = "Access";
 /// The time limit of a reconciliation.
 const ACCESS_RECONCILE_TIMEOUT: Duration = Duration::from_mins(2);
+/// See [`resync_interval`].
+const RESYNC_TIME_PER_OBJECT: Duration = Duration::from_millis(400);
+const MAX_RESYNC_INTERVAL: Duration = Duration::from_mins(5);
 
 /// A custom resource that manages an account or a policy in a registry.
 pub trait AccessResource:
@@ -165,7 +169,7 @@ pub struct Reconciled {
 
 impl Reconciled {
     fn new(message: impl Into<String>) -> Self {
-        Self { message: message.into(), requeue_after: RESYNC_INTERVAL }
+        Self { message: message.into(), requeue_after: MAX_RESYNC_INTERVAL }
     }
 }
 
@@ -198,11 +202,17 @@ pub fn ownership(is_there: bool, name: &str, applied: Option<&Applied>, looks_ou
 struct Context {
     operator: Operator,
     admin_clients: AdminClientCache,
+    /// Not that of the operator, so that hundreds of objects do not hold up the Registry in their namespace.
+    namespace_limit: NamespaceLimit,
 }
+
+/// The context of one controller, and the objects that it watches.
+type KindContext<K> = (Context, Store<Watched<K>>);
 
 /// Runs the controllers until the process is asked to stop.
 pub async fn run(operator: Operator, namespace: Option<String>) {
-    let context = Context { operator, admin_clients: AdminClientCache::default() };
+    let context =
+        Context { operator, admin_clients: AdminClientCache::default(), namespace_limit: NamespaceLimit::default() };
     tokio::join!(
         run_controller::<RegistryUser>(&context, namespace.as_ref(), identity),
         run_controller(&context, namespace.as_ref(), |controller: Controller<Watched<RegistryRobot>>| {
@@ -247,10 +257,11 @@ async fn run_controller<K: AccessResource>(
         watcher::Config::default().page_size(WATCH_PAGE_SIZE),
     );
 
+    let kind_context = Arc::new((context.clone(), controller.store()));
     configure(controller)
         .with_config(Config::default().debounce(Duration::from_millis(100)).concurrency(16))
         .graceful_shutdown_on(shutdown::requested())
-        .run(reconcile::<K>, error_policy::<K>, Arc::new(context.clone()))
+        .run(reconcile::<K>, error_policy::<K>, kind_context)
         .for_each(|result| {
             watches.report(result.err());
             std::future::ready(())
@@ -260,12 +271,13 @@ async fn run_controller<K: AccessResource>(
 
 async fn reconcile<K: AccessResource>(
     watched: Arc<Watched<K>>,
-    context: Arc<Context>,
+    kind_context: Arc<KindContext<K>>,
 ) -> Result<Action, ControllerError> {
-    let Some(_slot) = context.operator.namespace_limit.acquire(&watched.namespace().unwrap_or_default()) else {
-        return Ok(Action::requeue(NAMESPACE_BUSY_RETRY));
+    let (context, objects) = &*kind_context;
+    let Some(_slot) = context.namespace_limit.acquire(&watched.namespace().unwrap_or_default()) else {
+        return Ok(Action::requeue(busy_retry()));
     };
-    tokio::time::timeout(ACCESS_RECONCILE_TIMEOUT, Box::pin(reconcile_object(&watched, &context)))
+    tokio::time::timeout(ACCESS_RECONCILE_TIMEOUT, Box::pin(reconcile_object(&watched, context, objects.len())))
         .await
         .unwrap_or(Err(ControllerError::TimedOut))
 }
@@ -273,8 +285,9 @@ async fn reconcile<K: AccessResource>(
 async fn reconcile_object<K: AccessResource>(
     watched: &Watched<K>,
     context: &Context,
+    objects_of_kind: usize,
 ) -> Result<Action, ControllerError> {
-    let Context { operator, admin_clients } = context;
+    let Context { operator, admin_clients, .. } = context;
     let Some(object) = operator.read(watched).await? else { return Ok(Action::await_change()) };
     let is_deleted = object.meta().deletion_timestamp.is_some();
     if is_deleted && !object.finalizers().iter().any(|one| one == ACCESS_FINALIZER) {
@@ -310,10 +323,12 @@ async fn reconcile_object<K: AccessResource>(
 
     let uid = object.uid().unwrap_or_default();
     let now = now();
+    let grows_with_teams = K::KIND == RegistryTeam::KIND || registry.is_elsewhere();
+    let interval = if grows_with_teams { resync_interval(objects_of_kind) } else { RESYNC_INTERVAL };
     let (min_delay, failure) = match result {
         Ok(Reconciled { message, requeue_after }) => {
             reconciliation.set_conditions(Ok(&message));
-            (requeue_after.min(RESYNC_INTERVAL), None)
+            (requeue_after.min(interval), None)
         }
         Err(error) => {
             reconciliation.set_conditions(Err(&error));
@@ -323,14 +338,21 @@ async fn reconcile_object<K: AccessResource>(
     };
 
     reconciliation.write().await?;
-    Ok(Action::requeue(operator.backoff.delay(&uid, failure, min_delay, RESYNC_INTERVAL, now)))
+    Ok(Action::requeue(operator.backoff.delay(&uid, failure, min_delay, interval, now)))
+}
+
+/// The time until a team, or one of its objects, is looked at again without a change. Each look takes five requests to the API server,
+/// so the time grows with their number. Pure.
+fn resync_interval(objects_of_kind: usize) -> Duration {
+    let objects = u32::try_from(objects_of_kind).unwrap_or(u32::MAX);
+    (RESYNC_TIME_PER_OBJECT * objects).clamp(RESYNC_INTERVAL, MAX_RESYNC_INTERVAL)
 }
 
 /// Ends what an object has made for a team that its namespace has left. The RegistryTeam does that too, but cannot know of an object that
 /// is applied at the same moment.
 async fn leave_team<K: AccessResource>(
     reconciliation: &mut Reconciliation<'_, K>,
-    Context { operator, admin_clients }: &Context,
+    Context { operator, admin_clients, .. }: &Context,
     registry: RegistryRef<'_>,
 ) -> Result<(), ReconcileError> {
     K::remove(reconciliation, None).await?;
@@ -347,8 +369,12 @@ async fn leave_team<K: AccessResource>(
     Ok(())
 }
 
-fn error_policy<K: AccessResource>(watched: Arc<Watched<K>>, error: &ControllerError, context: Arc<Context>) -> Action {
-    let operator = &context.operator;
+fn error_policy<K: AccessResource>(
+    watched: Arc<Watched<K>>,
+    error: &ControllerError,
+    context: Arc<KindContext<K>>,
+) -> Action {
+    let operator = &context.0.operator;
     let name = watched.name_any();
     let namespace = watched.namespace();
     tracing::warn!(kind = %K::kind(&()), name, namespace, error = error_text(error), "could not reconcile an object");

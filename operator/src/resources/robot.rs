@@ -19,7 +19,6 @@ use super::{AccessResource, ReconcileError, Reconciled, shared_token, user};
 use crate::crd::robot::{Grant, PullSecret, RobotToken, SecretLocation};
 use crate::crd::{RegistryRobot, RegistryRobotStatus};
 use crate::registry::admin_client::AdminClient;
-use crate::runtime::operator::RESYNC_INTERVAL;
 
 impl AccessResource for RegistryRobot {
     type Status = RegistryRobotStatus;
@@ -273,7 +272,7 @@ impl TokenRotation<'_, '_> {
         let (targets, mut errors) = target_namespaces(self.reconciliation, &wanted, &secret).await;
         record_locations(self.reconciliation, &targets, &secret).await?;
 
-        let mut requeue_after = RESYNC_INTERVAL;
+        let mut requeue_after = super::MAX_RESYNC_INTERVAL;
         if let Some(token) = self.shared_token().await? {
             errors.extend(self.write_pull_secrets(&targets, &secret, &token, Timestamp::MAX).await.1);
         } else if !targets.is_empty() {

@@ -36,7 +36,7 @@ impl Backoff {
 }
 
 /// A random number from 0 to 1.
-fn random_fraction() -> f64 {
+pub(super) fn random_fraction() -> f64 {
     RandomState::new().hash_one(0) as f64 / u64::MAX as f64
 }
 

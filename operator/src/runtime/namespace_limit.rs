@@ -3,9 +3,18 @@
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use super::backoff::random_fraction;
 
 /// The maximum number of parallel reconciliations for a namespace. Each holds the observed objects in memory.
 const MAX_RECONCILIATIONS_PER_NAMESPACE: usize = 4;
+
+/// The time until an object is reconciled whose namespace has no free slot: about a second. It is random, since objects that all come
+/// back at the same moment would get the slots only once a second.
+pub fn busy_retry() -> Duration {
+    Duration::from_secs_f64(0.5 + random_fraction())
+}
 
 /// The number of running reconciliations by namespace. Clones share it.
 #[derive(Clone, Debug, Default)]
@@ -45,6 +54,12 @@ impl Drop for NamespaceSlot {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn objects_that_find_no_slot_come_back_at_different_times() {
+        let tenths: std::collections::BTreeSet<_> = (0..300).map(|_| busy_retry().as_millis() / 100).collect();
+        assert!(tenths.len() > 5 && tenths.iter().all(|tenth| (5..=15).contains(tenth)), "{tenths:?}");
+    }
 
     #[test]
     fn a_busy_namespace_leaves_the_slots_of_others_free() {

@@ -31,8 +31,6 @@ use crate::kubernetes::requests::ReadError;
 pub(crate) const RESYNC_INTERVAL: Duration = Duration::from_secs(30);
 /// The time until an object that cannot match its spec is reconciled again.
 pub(crate) const BLOCKED_RETRY: Duration = Duration::from_secs(5);
-/// The time until an object is reconciled whose namespace has no free slot.
-pub(crate) const NAMESPACE_BUSY_RETRY: Duration = Duration::from_secs(1);
 
 /// How often metrics of deleted objects are removed.
 const METRICS_CLEANUP_INTERVAL: Duration = Duration::from_mins(1);

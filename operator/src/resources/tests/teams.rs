@@ -45,3 +45,9 @@ async fn a_member_can_neither_apply_other_kinds_nor_put_a_path_into_the_name_of_
         assert_eq!(connected.unwrap_err().into_error().reason, "Refused", "{registry}");
     }
 }
+
+#[test]
+fn the_looks_at_unchanged_teams_do_not_grow_with_their_number() {
+    let seconds = [1, 75, 300, 750, 100_000].map(|teams| super::super::resync_interval(teams).as_secs());
+    assert_eq!(seconds, [30, 30, 120, 300, 300]);
+}
