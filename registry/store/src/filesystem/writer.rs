@@ -241,6 +241,20 @@ mod tests {
 
     #[tokio::test]
     async fn only_large_blobs_bypass_the_page_cache() {
+        // A look at a page starts to read it. If this thread is then preempted, the page seems to have been cached.
+        let mut looks = Vec::new();
+        for _ in 0..3 {
+            let (seen, expected) = look_at_the_page_cache().await;
+            if seen == expected {
+                return;
+            }
+            looks.push((seen, expected));
+        }
+        panic!("seen and expected: {looks:?}");
+    }
+
+    /// [`cached_ends`] of a small blob, of one that is announced as large, and of a large one of unknown size. Also what they should be.
+    async fn look_at_the_page_cache() -> ([[bool; 2]; 3], [[bool; 2]; 3]) {
         let directory = tempfile::tempdir().unwrap();
         let large = LARGE_BLOB_BYTES + 1;
         let probe = File::create_new(directory.path().join("probe")).unwrap();
@@ -250,9 +264,12 @@ mod tests {
         let cached = is_cached(&probe, 4096);
         let direct = cached && !has_direct;
 
-        assert_eq!(cached_ends(directory.path(), 2, LARGE_BLOB_BYTES).await, [cached, cached]);
-        assert_eq!(cached_ends(directory.path(), 2, large).await, [direct, direct], "announced, or a later chunk");
-        assert_eq!(cached_ends(directory.path(), (large >> 20) + 2, 0).await, [cached, direct], "of unknown size");
+        let seen = [
+            cached_ends(directory.path(), 2, LARGE_BLOB_BYTES).await,
+            cached_ends(directory.path(), 2, large).await,
+            cached_ends(directory.path(), (large >> 20) + 2, 0).await,
+        ];
+        (seen, [[cached, cached], [direct, direct], [cached, direct]])
     }
 
     #[tokio::test]
