@@ -107,7 +107,7 @@ pub(super) fn mount_except(
         }
 
         for blob in &manifest.blobs {
-            if links::get(transaction, from, blob)?.is_some() {
+            if links::served(transaction, from, blob)?.is_some() {
                 let size = blobs::get(transaction, blob)?.map_or(0, |blob| blob.size);
                 operations::links::add_or_renew(transaction, entry, repository, blob, size)?;
             }

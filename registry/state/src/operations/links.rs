@@ -5,7 +5,8 @@
 //! Deleted manifests that undo can restore hold the links of their blobs. A link that only they need is set aside: it stays, but counts
 //! neither for the repository nor for its quotas.
 //!
-//! A copy withholds the links of an image whose deletion it follows: undo can restore it, but no client gets its blobs by their digests.
+//! A second site withholds the links of an image whose deletion it follows: no client gets those blobs until the image is restored, or
+//! they are pushed or copied again. A manifest that merely names one lacks it.
 
 use crate::command_error::CommandError;
 use crate::entry::Entry;
@@ -35,6 +36,7 @@ pub(super) fn add_or_renew(
     size: u64,
 ) -> Result<(), RecordsError> {
     if let Some(mut link) = links::get(transaction, name, digest)? {
+        serve_again(transaction, name, digest, &mut link);
         take_back(transaction, entry.time, name, digest, &mut link)?;
         restart_grace(transaction, entry, name, digest, link);
         return Ok(());
@@ -57,6 +59,7 @@ pub(super) fn add_fetched(
     }
 
     let mut link = links::get(transaction, name, digest)?.unwrap_or_default();
+    link.is_withheld = false;
     take_back(transaction, entry.time, name, digest, &mut link)?;
     if link.fill.replace(fill).is_none() {
         mirrors::usage::add_link(transaction, name, digest, size)?;
@@ -135,7 +138,7 @@ fn set_aside(
     settings::update_counts(transaction, |counts| counts.deleted_bytes += size)
 }
 
-/// Counts and serves a link again. The caller saves it.
+/// Counts a link again that was set aside. The caller saves it.
 fn take_back(
     transaction: &mut Transaction<'_>,
     now: Time,
@@ -143,7 +146,6 @@ fn take_back(
     digest: &Digest,
     link: &mut Link,
 ) -> Result<(), RecordsError> {
-    link.is_withheld = false;
     if !std::mem::take(&mut link.is_set_aside) {
         return Ok(());
     }
@@ -187,6 +189,13 @@ pub(super) fn withhold(
         links::save(transaction, name, digest, &Link { is_withheld: true, ..link });
     }
     Ok(())
+}
+
+/// Lets clients see a link again, if it is withheld.
+pub(super) fn serve_again(transaction: &mut Transaction<'_>, name: &RepositoryName, digest: &Digest, link: &mut Link) {
+    if std::mem::take(&mut link.is_withheld) {
+        links::save(transaction, name, digest, link);
+    }
 }
 
 /// Releases the hold of a deleted manifest. With the last one, the grace period begins.

@@ -16,7 +16,7 @@ use crate::records::{blobs, events, links, mirrors, pulls, referrers, repositori
 use crate::tables::{Records, RecordsError, Table, Transaction, keys};
 use crate::{features, operations};
 use roadstead_protocol::command::{DeleteManifest, ManifestPart, Outcome, PutManifest, Refusal};
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_3_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_3_LEVEL, DRAFT_LEVEL};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -35,14 +35,10 @@ fn check_parts(records: &dyn Records, put: &PutManifest) -> Result<BTreeSet<Dige
 
     let blobs = put.blobs.iter().map(|part| (part, put.sparse));
     for (part, may_lack) in blobs.chain(put.foreign.iter().map(|part| (part, true))) {
-        let Some(link) = links::get(records, &put.repository, &part.digest)? else {
-            missing.extend((!may_lack).then_some(part.digest));
-            continue;
-        };
-
-        // Any reference would let clients see it again.
-        if link.is_withheld {
-            missing.push(part.digest);
+        if links::served(records, &put.repository, &part.digest)?.is_none() {
+            if !may_lack {
+                missing.push(part.digest);
+            }
         } else if let Some(blob) = blobs::get(records, &part.digest)? {
             if blob.size != part.size {
                 return Err(differs(part, blob.size));

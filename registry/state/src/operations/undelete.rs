@@ -101,6 +101,9 @@ pub(super) fn restore(
         // Only now, so that no blob is without a reference in between.
         for blob in &deleted.manifest.blobs {
             operations::links::release(transaction, entry, name, blob)?;
+            if let Some(mut link) = links::get(transaction, name, blob)? {
+                operations::links::serve_again(transaction, name, blob, &mut link);
+            }
         }
     }
 

@@ -5,7 +5,10 @@ use std::ops::ControlFlow;
 use serde::{Deserialize, Serialize};
 
 use crate::records::{blobs, listing};
-use crate::tables::{Records, RecordsError, Table, Transaction, decode, exists, go_on_if, keys, load, try_scan_prefix};
+use crate::tables::{
+    Records, RecordsError, Table, Transaction, decode, exists, go_on_if, keys, load, scan_prefix_decoded,
+    try_scan_prefix,
+};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -27,7 +30,7 @@ pub struct Link {
     pub due: Option<Time>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_set_aside: bool,
-    /// The source of a copy has deleted the last image that needs the blob, perhaps for a secret in it. Clients do not see this link.
+    /// The primary of this second site has deleted the last image that needs the blob, perhaps for a secret in it. Clients do not see this link.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub is_withheld: bool,
     /// The id of the fill by which a mirror has got the blob.
@@ -75,6 +78,14 @@ pub fn counted(records: &dyn Records, name: &RepositoryName, limit: usize) -> Re
         Ok(go_on_if(digests.len() < limit))
     })?;
     Ok(digests)
+}
+
+/// The blobs of a repository that wait for their manifest, among its first [`listing::MAX_SCANNED_RECORDS`] links.
+pub fn unreferenced(records: &dyn Records, name: &RepositoryName) -> Result<Vec<Digest>, RecordsError> {
+    let prefix = keys::repository(name);
+    let all = scan_prefix_decoded::<Link>(records, Table::Links, &prefix, listing::MAX_SCANNED_RECORDS)?;
+    let waiting = all.into_iter().filter(|(_, link)| link.references == 0 && !link.is_set_aside);
+    Ok(waiting.filter_map(|(key, _)| keys::digest_at(&key[prefix.len()..])).collect())
 }
 
 /// The manifests of the repository that reference a blob, whether it is linked or not.

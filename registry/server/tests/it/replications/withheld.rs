@@ -1,4 +1,4 @@
-//! A copy keeps the layers of an image that its source has deleted, and gives them to no client.
+//! A second site keeps the layers of an image that its primary has deleted, and gives them to no client.
 
 use super::second_site::pair;
 use super::*;
@@ -95,4 +95,45 @@ async fn an_image_that_the_source_restores_comes_back_without_a_download() {
 
     assert!(serves_layer(&second, "app").await);
     assert_eq!(downloads().await, before);
+}
+
+#[tokio::test]
+async fn an_image_that_may_lack_a_withheld_layer_is_copied_without_it() {
+    let (primary, second) = pair().await;
+    delete(&primary, &second, "--now").await;
+
+    let mut manifest = primary.client().image("app", "two").await;
+    manifest["layers"].as_array_mut().unwrap().push(serde_json::json!({
+        "mediaType": "application/vnd.oci.image.layer.nondistributable.v1.tar+gzip",
+        "digest": layer(),
+        "size": 3,
+        "urls": ["https://layers.example.test/one"],
+    }));
+    primary.client().put_manifest("app", "2", &manifest).await.expect(201);
+    arrives(&second, "app", "2", digest(&primary, "app", "2").await).await;
+    assert!(!serves_layer(&second, "app").await);
+
+    task(&second, "finish --force").unwrap();
+    cli(&second, "promote app:2 other:2", "").unwrap();
+    assert!(!serves_layer(&second, "other").await);
+
+    second.client().push_blob("app", b"one").await;
+    assert!(serves_layer(&second, "app").await);
+}
+
+#[tokio::test]
+async fn a_layer_that_has_arrived_without_its_manifest_is_withheld_too() {
+    let (primary, second) = pair().await;
+    restrict(&second, "small/**").await;
+    let mut manifest = primary.client().image("small/app", "one").await;
+    manifest["annotations"] = serde_json::json!({"larger than the quota": "x".repeat(2000)});
+    primary.client().put_manifest("small/app", "1", &manifest).await.expect(201);
+    shows(&second, "small/app:1").await;
+    assert!(serves_layer(&second, "small/app").await);
+
+    cli(&primary, "image delete small/app:1 --now --yes", "").unwrap();
+    let later = primary.client().push_image("app", "2", "two").await;
+    arrives(&second, "app", "2", Some(later)).await;
+
+    assert!(!serves_layer(&second, "small/app").await);
 }

@@ -4,18 +4,18 @@ use crate::command_error::{CommandError, invalid};
 use crate::entry::Entry;
 use crate::features::gates::admissions;
 use crate::features::replications::attachments::without_kept_attachments;
-use crate::features::replications::scopes::{awaits_sync, scope_of};
+use crate::features::replications::scopes::{awaits_sync, follows_events, scope_of};
 use crate::features::replications::{followed_objects, local_changes};
 use crate::features::untagged;
 use crate::operations;
 use crate::records::access::policies;
 use crate::records::manifests::{self, ManifestRecord};
-use crate::records::replications;
 use crate::records::tags::{self, Copied};
-use crate::tables::{RecordsError, Table, Transaction, keys};
+use crate::records::{links, replications};
+use crate::tables::{Records, RecordsError, Table, Transaction, keys};
 use roadstead_protocol::changes::Changed;
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_4_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_4_LEVEL, DRAFT_LEVEL};
 use roadstead_protocol::replication::{
     Commit, CopyState, InventoryItem, MAX_COMMITTED_ITEMS, Phase, ReplicationRecord, Task, subject_of,
 };
@@ -131,6 +131,7 @@ pub(super) fn apply(
     }
 
     items.retain(|item| item.deleted && item.tag.is_none());
+    let blobs = blobs_to_withhold(transaction, entry, &items)?;
     // An image index goes before the manifests that it lists. What a tag still needs stays.
     loop {
         let before = items.len();
@@ -140,28 +141,43 @@ pub(super) fn apply(
             {
                 items.push(item);
             } else {
-                follow_deletion(transaction, entry, repository, digest)?;
+                operations::manifests::remove(transaction, entry, repository, digest, entry.time)?;
             }
         }
         if items.len() == before {
-            return Ok(Outcome::Changed(changed));
+            break;
         }
     }
+
+    for (name, blob) in blobs {
+        operations::links::withhold(transaction, name, &blob)?;
+    }
+    Ok(Outcome::Changed(changed))
 }
 
-/// Nothing tells whether the source has deleted the manifest for good, or will. So its blobs are withheld at once.
-fn follow_deletion(
-    transaction: &mut Transaction<'_>,
+/// The blobs that deletions may leave without a reference at a second site. Nothing tells whether the primary has deleted an image for
+/// good, or will. So they are withheld at once.
+fn blobs_to_withhold<'i>(
+    records: &dyn Records,
     entry: &Entry<'_>,
-    name: &RepositoryName,
-    digest: &Digest,
-) -> Result<(), RecordsError> {
-    let Some(manifest) = manifests::get(transaction, name, digest)? else { return Ok(()) };
-    operations::manifests::remove(transaction, entry, name, digest, entry.time)?;
-    if entry.level < DRAFT_LEVEL {
-        return Ok(());
+    deletions: &[&'i InventoryItem],
+) -> Result<Vec<(&'i RepositoryName, Digest)>, RecordsError> {
+    let mut found = Vec::new();
+    for items in deletions.chunk_by(|one, next| one.repository == next.repository) {
+        let name = &items[0].repository;
+        if entry.level < DRAFT_LEVEL || !follows_events(records, name)? {
+            continue;
+        }
+
+        let stored: Vec<_> =
+            items.iter().map(|item| manifests::get(records, name, &item.digest)).collect::<Result<_, _>>()?;
+        // Some blobs of an image may have arrived without its manifest.
+        if stored.iter().any(Option::is_none) {
+            found.extend(links::unreferenced(records, name)?.into_iter().map(|blob| (name, blob)));
+        }
+        found.extend(stored.into_iter().flatten().flat_map(|manifest| manifest.blobs).map(|blob| (name, blob)));
     }
-    manifest.blobs.iter().try_for_each(|blob| operations::links::withhold(transaction, name, blob))
+    Ok(found)
 }
 
 /// A source without the referrers API lists them in an image index under a tag. Such a list must not keep a revoked one here.

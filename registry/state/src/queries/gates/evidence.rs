@@ -7,8 +7,8 @@ use crate::features::places::with_parents;
 use crate::queries::query::Query;
 use crate::queries::scans;
 use crate::records::listing::MAX_SCANNED_RECORDS;
-use crate::records::{blobs, manifests, tags};
-use crate::tables::{Records, RecordsError, Table, exists, keys, scan_prefix_decoded};
+use crate::records::{blobs, links, manifests, tags};
+use crate::tables::{Records, RecordsError, Table, keys, scan_prefix_decoded};
 use roadstead_protocol::gate::{Evidence, GetEvidence, StoredSignature};
 use roadstead_protocol::query::Referrer;
 use roadstead_types::digest::Digest;
@@ -110,7 +110,7 @@ fn signatures(records: &dyn Records, mut manifests: Vec<Attached<'_>>) -> Result
         for mut layer in manifests::document(records, &digest)?.layers {
             let signature = layer.annotations.remove(SIGNATURE_ANNOTATION);
             if (signature.is_none() && !exemptions::is_bundle(Some(&layer.media_type)))
-                || !exists(records, Table::Links, &keys::in_repository(name, &layer.digest))?
+                || links::served(records, name, &layer.digest)?.is_none()
             {
                 continue;
             }

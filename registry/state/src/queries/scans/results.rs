@@ -6,8 +6,8 @@ use crate::queries::scans::platforms;
 use crate::queries::scans::running::Pullable;
 use crate::records::listing::{MAX_SCANNED_RECORDS, list_page, parse_key_digest};
 use crate::records::scans::{self, ScanRecord, ScanTableKey, Summary};
-use crate::records::{manifests, tags};
-use crate::tables::{Records, RecordsError, Table, exists, go_on_if, keys, prefix_end, try_scan};
+use crate::records::{links, manifests, tags};
+use crate::tables::{Records, RecordsError, Table, go_on_if, keys, prefix_end, try_scan};
 use roadstead_protocol::access::messages::AuthorizedAnswer;
 use roadstead_protocol::query::{Lookup, Page};
 use roadstead_protocol::scan::queries::{
@@ -73,7 +73,7 @@ fn source(records: &dyn Records, digest: &Digest) -> Result<Option<RepositoryNam
     let all = scans::places(records, digest, MAX_SOURCES)?;
     'names: for name in all.iter().filter(|_| all.len() > 1) {
         for blob in manifests::get(records, name, digest)?.iter().flat_map(|manifest| &manifest.blobs) {
-            if !exists(records, Table::Links, &keys::in_repository(name, blob))? {
+            if links::served(records, name, blob)?.is_none() {
                 continue 'names;
             }
         }
