@@ -12,7 +12,7 @@ use crate::archive::owner::{self, OwnerError};
 use crate::state::records::objects;
 use crate::{Index, IndexError};
 use roadstead_protocol::command::{Command, MarkDamaged, MarkIntact};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_protocol::query::{GetStoredBlob, ListBlobs, StoredBlob};
 use roadstead_protocol::rpc::client::causes;
 use roadstead_store::blob_reader::{self, ReadError};
@@ -88,7 +88,7 @@ pub async fn unmark_if_intact(
     digest: Digest,
     segments: &[Segment],
 ) -> Result<bool, IndexError> {
-    if index.level().await? < DRAFT_LEVEL || verify(store, segments).await.is_err() {
+    if index.level().await? < RELEASE_0_5_LEVEL || verify(store, segments).await.is_err() {
         return Ok(false);
     }
     let keys = objects::keys(segments).cloned().collect();

@@ -30,7 +30,7 @@ pub struct MoveTags {
     /// What caused the change, for the events. `None` means a request of the caller.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cause: Option<String>,
-    /// Also changes write-once tags, if the caller is allowed to. Needs feature level [`crate::feature_level::DRAFT_LEVEL`].
+    /// Also changes write-once tags, if the caller is allowed to. Needs feature level [`crate::feature_level::RELEASE_0_5_LEVEL`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overrides_write_once: bool,
 }
@@ -90,7 +90,7 @@ pub struct DeleteImages {
     /// Free the space as soon as possible, also that of images that were deleted before. This cannot be undone.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub now: bool,
-    /// Also changes write-once tags, if the caller is allowed to. Needs feature level [`crate::feature_level::DRAFT_LEVEL`].
+    /// Also changes write-once tags, if the caller is allowed to. Needs feature level [`crate::feature_level::RELEASE_0_5_LEVEL`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overrides_write_once: bool,
 }
@@ -112,7 +112,7 @@ pub struct Undo {
     /// Revert only the changes in this repository.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub repository: Option<RepositoryName>,
-    /// Also changes write-once tags, if the caller is allowed to. Needs feature level [`crate::feature_level::DRAFT_LEVEL`].
+    /// Also changes write-once tags, if the caller is allowed to. Needs feature level [`crate::feature_level::RELEASE_0_5_LEVEL`].
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub overrides_write_once: bool,
 }

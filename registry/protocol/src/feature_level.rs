@@ -55,22 +55,28 @@ pub const RELEASE_0_4_LEVEL: u32 = 12;
 /// 0.4.0 stores this draft number with the data of [`RELEASE_0_4_LEVEL`], and refuses data without it.
 const RELEASE_0_4_DRAFT: u32 = 17;
 
+/// All that 0.5 has added, such as teams, limits of accounts, followed definitions, encrypted secrets, and the savings of deltas.
+pub const RELEASE_0_5_LEVEL: u32 = 13;
+
+/// 0.5.0 stores this draft number with the data of [`RELEASE_0_5_LEVEL`], and refuses data without it.
+const RELEASE_0_5_DRAFT: u32 = 25;
+
 /// Everything since the last release. What its entries do may change until it is released. A build supports it once
 /// [`INITIAL_LEVEL`] names it.
-pub const DRAFT_LEVEL: u32 = 13;
+pub const DRAFT_LEVEL: u32 = 14;
 
 /// The draft of [`DRAFT_LEVEL`] that this build reads and writes. Increase it when you change what that level stores, or what its entries
 /// do: data of another draft is refused.
-pub const DRAFT: u32 = 25;
+pub const DRAFT: u32 = 26;
 
 /// The level of the previous release. No registry serves below it: older data is replayed, and raised when it is opened.
 pub const OLDEST_SERVED_LEVEL: u32 = RELEASE_0_4_LEVEL;
 
 /// The level of the newest release. A leader raises the level up to this one by itself, and never to a draft.
-pub const RELEASED_LEVEL: u32 = RELEASE_0_4_LEVEL;
+pub const RELEASED_LEVEL: u32 = RELEASE_0_5_LEVEL;
 
 /// The level of a new cluster.
-pub const INITIAL_LEVEL: u32 = DRAFT_LEVEL;
+pub const INITIAL_LEVEL: u32 = RELEASE_0_5_LEVEL;
 
 /// The highest level that this version supports.
 pub const MAX_SUPPORTED_LEVEL: u32 = if cfg!(feature = "next-level") { INITIAL_LEVEL + 1 } else { INITIAL_LEVEL };
@@ -91,6 +97,7 @@ pub const fn draft_of(level: u32) -> Option<u32> {
         ..RELEASE_0_3_LEVEL => None,
         RELEASE_0_3_LEVEL => Some(RELEASE_0_3_DRAFT),
         RELEASE_0_4_LEVEL => Some(RELEASE_0_4_DRAFT),
+        RELEASE_0_5_LEVEL => Some(RELEASE_0_5_DRAFT),
         DRAFT_LEVEL.. => Some(DRAFT),
     }
 }

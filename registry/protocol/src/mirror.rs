@@ -12,7 +12,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::delta::{Deltas, Savings};
-use crate::feature_level::DRAFT_LEVEL;
+use crate::feature_level::RELEASE_0_5_LEVEL;
 use crate::permission::pattern::{Pattern, matches_any, matches_glob};
 pub use commands::{
     CacheFillLease, CheckTag, ClaimFill, FetchedManifest, FinishFill, MirrorCommand, RecordFill, TagAtUpstream,
@@ -127,7 +127,7 @@ impl Vanished {
     pub fn omitted(stored: Option<&DefinedMirror>, level: u32) -> Self {
         match stored.filter(|stored| !stored.is_deleted && !stored.mirror.is_group()) {
             Some(stored) => stored.mirror.vanished,
-            None if level >= DRAFT_LEVEL => Self::Recent,
+            None if level >= RELEASE_0_5_LEVEL => Self::Recent,
             None => Self::Keep,
         }
     }

@@ -80,7 +80,7 @@ pub struct ImageUse {
     #[serde(default, skip_serializing_if = "is_zero")]
     pub more: u64,
     /// For a digest: the repositories that its workloads name, each with the places of those in `workloads`. At most
-    /// [`MAX_NAMED_REPOSITORIES`]. Needs [`crate::feature_level::DRAFT_LEVEL`].
+    /// [`MAX_NAMED_REPOSITORIES`]. Needs [`crate::feature_level::RELEASE_0_5_LEVEL`].
     #[serde(default, skip_serializing_if = "BTreeMap::is_empty")]
     pub repositories: BTreeMap<RepositoryName, BTreeSet<usize>>,
 }

@@ -61,7 +61,7 @@ pub fn raise_level(
         begin_statistics(transaction, entry.time);
         replications::definitions::record_restore(transaction)?;
     }
-    if entry.level < feature_level::DRAFT_LEVEL && raise.level >= feature_level::DRAFT_LEVEL {
+    if entry.level < feature_level::RELEASE_0_5_LEVEL && raise.level >= feature_level::RELEASE_0_5_LEVEL {
         record_temporary_administrator(transaction, entry)?;
     }
 

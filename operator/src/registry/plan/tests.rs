@@ -13,7 +13,7 @@ mod shrink;
 mod simulation;
 mod volumes;
 
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, OLDEST_SERVED_LEVEL};
+use roadstead_protocol::feature_level::{INITIAL_LEVEL, OLDEST_SERVED_LEVEL, RELEASED_LEVEL};
 use roadstead_protocol::rpc::messages::{Member, NodeStatus};
 
 use super::view::Unschedulable;

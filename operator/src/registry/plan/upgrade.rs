@@ -1,6 +1,6 @@
 //! Enables a feature level once all members support it and no node is joining.
 
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, OLDEST_SERVED_LEVEL};
+use roadstead_protocol::feature_level::{INITIAL_LEVEL, OLDEST_SERVED_LEVEL, RELEASED_LEVEL};
 
 use super::guards::{all_caught_up, all_know_the_level, has_leader, no_member_joining};
 use super::{IndexState, Next, Pod, Step};
@@ -21,8 +21,8 @@ pub(super) fn next(view: &IndexState) -> Next {
     }
 
     let highest = view.pods.iter().filter_map(Pod::node_status).map(|status| status.level).max().unwrap_or_default();
-    // No later build can read the data of a draft.
-    let highest = if highest == DRAFT_LEVEL { OLDEST_SERVED_LEVEL } else { highest };
+    // Between releases, the level of this build is a draft, whose data no later build can read.
+    let highest = if highest == INITIAL_LEVEL { RELEASED_LEVEL } else { highest };
     if highest <= leader.level_in_force {
         return Next::Done;
     }

@@ -21,7 +21,7 @@ use roadstead_protocol::access::caller::{AccountCredentials, CredentialKind, Iss
 use roadstead_protocol::access::issuer::{ExternalIdentity, ExternalIdentityError};
 use roadstead_protocol::access::messages::{IssuerView, ListIssuers, SessionIdentity};
 use roadstead_protocol::access::secret::BearerToken;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_types::time::Time;
 
 /// Entries of the cache of checked tokens.
@@ -302,7 +302,7 @@ impl IssuerTokenVerifier {
         let ExternalIdentity { subject, name, mut groups, account } =
             identity.map_err(|reason| ExternalError::Unknown { issuer: issuer(), reason })?;
         let possible = view.issuer.possible_groups(&view.name, &claims);
-        if !possible.is_empty() && index.level().await? >= DRAFT_LEVEL {
+        if !possible.is_empty() && index.level().await? >= RELEASE_0_5_LEVEL {
             groups.extend(possible);
         }
 

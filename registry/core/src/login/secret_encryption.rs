@@ -6,7 +6,7 @@ use bytes::Bytes;
 use sha2::{Digest as _, Sha256};
 
 use roadstead_config::EncryptionKeys;
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, OLDEST_SERVED_LEVEL};
+use roadstead_protocol::feature_level::{OLDEST_SERVED_LEVEL, RELEASE_0_5_LEVEL};
 use roadstead_types::digest::sha256_hex;
 use roadstead_types::random::{self, RandomError};
 
@@ -38,7 +38,7 @@ impl SecretCipher {
     /// The configuration was checked, so all keys are valid.
     pub fn new(keys: &EncryptionKeys) -> Self {
         let listed = keys.decode().unwrap_or_default();
-        let encrypts_from = if listed.is_empty() { DRAFT_LEVEL } else { OLDEST_SERVED_LEVEL };
+        let encrypts_from = if listed.is_empty() { RELEASE_0_5_LEVEL } else { OLDEST_SERVED_LEVEL };
         Self { encrypts_from, ..Self::of_keys(listed.into_iter().chain(keys.of_file())) }
     }
 
@@ -135,7 +135,7 @@ mod tests {
 
     #[test]
     fn a_secret_can_be_read_with_its_key_and_context_only() {
-        let encrypted = cipher(&[1]).encrypt(DRAFT_LEVEL, "key:a", b"secret").unwrap().unwrap();
+        let encrypted = cipher(&[1]).encrypt(RELEASE_0_5_LEVEL, "key:a", b"secret").unwrap().unwrap();
         assert!(!encrypted.bytes.windows(6).any(|window| window == b"secret"));
         let EncryptedSecret { key_id, bytes } = &encrypted;
         // The key was replaced, and the old one still decrypts.
@@ -146,6 +146,6 @@ mod tests {
         *changed.last_mut().unwrap() ^= 1;
         assert_eq!(cipher(&[1]).decrypt("key:a", key_id, &changed), None);
         assert_eq!(cipher(&[1]).decrypt("key:a", key_id, b"short"), None);
-        assert_eq!(cipher(&[]).encrypt(DRAFT_LEVEL, "key:a", b"secret").unwrap(), None);
+        assert_eq!(cipher(&[]).encrypt(RELEASE_0_5_LEVEL, "key:a", b"secret").unwrap(), None);
     }
 }

@@ -106,8 +106,8 @@ fn a_snapshot_of_a_higher_level_is_not_read() {
 
 #[test]
 fn snapshots_and_entries_of_another_draft_are_not_read() {
-    // 0.3.0 and 0.4.0 have stored their levels with these numbers.
-    for (level, known) in [(11, 14), (12, 17), (INITIAL_LEVEL, draft_of(INITIAL_LEVEL).unwrap())] {
+    // The releases have stored their levels with these numbers.
+    for (level, known) in [(11, 14), (12, 17), (13, 25), (INITIAL_LEVEL, draft_of(INITIAL_LEVEL).unwrap())] {
         let entry_error = |draft| {
             let blank = StoredEntry::new(Position { term: 1, node: 1, index: 1 }, EntryContent::Blank);
             let (frame, _) = frame::encode_frame(&StoredEntry { level, draft, ..blank }, 0).unwrap();

@@ -14,8 +14,8 @@ use self::Sender::{Caller, Index, Registry};
 use super::{Bootstrap, Command, OnBehalf, PutManifest};
 use crate::access::messages::{AccessChange, RenewalStep};
 use crate::feature_level::{
-    ACCESS_LEVEL, AUDIT_LEVEL, CHANGES_LEVEL, DRAFT_LEVEL, FIRST_LEVEL, ISSUERS_LEVEL, MIRRORS_LEVEL,
-    RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL, RESTORE_LEVEL, RETENTION_LEVEL, SESSIONS_LEVEL,
+    ACCESS_LEVEL, AUDIT_LEVEL, CHANGES_LEVEL, FIRST_LEVEL, ISSUERS_LEVEL, MIRRORS_LEVEL, RELEASE_0_3_LEVEL,
+    RELEASE_0_4_LEVEL, RELEASE_0_5_LEVEL, RESTORE_LEVEL, RETENTION_LEVEL, SESSIONS_LEVEL,
 };
 use crate::gate::GateCommand;
 use crate::mirror::{MirrorCommand, Vanished};
@@ -97,9 +97,9 @@ impl Command {
             Self::RecordUpload(record) => row("record_upload", FIRST_LEVEL, Registry)
                 .with_content(segment_bytes(&record.segment) + record.hash.state.len())
                 .adding_data(),
-            Self::JoinSegments(join) => {
-                row("join_segments", DRAFT_LEVEL, Registry).with_content(segment_bytes(&join.segment)).adding_data()
-            }
+            Self::JoinSegments(join) => row("join_segments", RELEASE_0_5_LEVEL, Registry)
+                .with_content(segment_bytes(&join.segment))
+                .adding_data(),
             Self::CancelUpload(_) => row("cancel_upload", FIRST_LEVEL, Registry),
             Self::CommitBlob(commit) => row("commit_blob", FIRST_LEVEL, Registry)
                 .with_content(commit.segment.as_ref().map_or(0, segment_bytes))
@@ -120,7 +120,9 @@ impl Command {
                 row("forget_objects", FIRST_LEVEL, Index).with_content(128 * forget.keys.len())
             }
             Self::MarkDamaged(_) => row("mark_damaged", FIRST_LEVEL, Registry),
-            Self::MarkIntact(mark) => row("mark_intact", DRAFT_LEVEL, Registry).with_content(128 * mark.keys.len()),
+            Self::MarkIntact(mark) => {
+                row("mark_intact", RELEASE_0_5_LEVEL, Registry).with_content(128 * mark.keys.len())
+            }
             Self::ReplaceSegments(replace) => row("replace_segments", FIRST_LEVEL, Index)
                 .with_content(128 * replace.old.len() + segment_bytes(&replace.new))
                 .adding_data(),
@@ -129,28 +131,28 @@ impl Command {
             Self::RaiseLevel(_) => row("raise_level", FIRST_LEVEL, Index),
             Self::MoveTags(moves) => row("move_tags", CHANGES_LEVEL, Registry)
                 .with_content(512 * moves.moves.len())
-                .raised_if(moves.overrides_write_once, DRAFT_LEVEL),
+                .raised_if(moves.overrides_write_once, RELEASE_0_5_LEVEL),
             Self::MountManifest(_) => row("mount_manifest", CHANGES_LEVEL, Registry).large().adding_data(),
             Self::Promote(promote) => row("move_tags", RELEASE_0_3_LEVEL, Registry)
                 .large()
                 .with_content(1024 * promote.moves.moves.len())
-                .raised_if(promote.moves.overrides_write_once, DRAFT_LEVEL)
+                .raised_if(promote.moves.overrides_write_once, RELEASE_0_5_LEVEL)
                 .adding_data(),
             Self::DeleteImages(delete) => row("delete_images", CHANGES_LEVEL, Registry)
                 .large()
-                .raised_if(delete.overrides_write_once, DRAFT_LEVEL),
+                .raised_if(delete.overrides_write_once, RELEASE_0_5_LEVEL),
             Self::DeleteSelected(delete) => {
                 row("delete_selected", RELEASE_0_3_LEVEL, Registry).large().with_content(256 * delete.selected.len())
             }
             Self::Undo(undo) => {
-                row("undo", CHANGES_LEVEL, Registry).large().raised_if(undo.overrides_write_once, DRAFT_LEVEL)
+                row("undo", CHANGES_LEVEL, Registry).large().raised_if(undo.overrides_write_once, RELEASE_0_5_LEVEL)
             }
             Self::RecordPulls(pulls) => row("record_pulls", CHANGES_LEVEL, Registry)
                 .raised_if(pulls.reader.is_some(), RELEASE_0_3_LEVEL)
                 .with_content(256 * pulls.manifests.len()),
             Self::ReportImageUsage(report) => row("report_uses", CHANGES_LEVEL, Registry)
                 .with_content(1024 * report.put.len() + 256 * report.remove.len())
-                .raised_if(report.put.iter().any(|used| !used.repositories.is_empty()), DRAFT_LEVEL),
+                .raised_if(report.put.iter().any(|used| !used.repositories.is_empty()), RELEASE_0_5_LEVEL),
             Self::ForgetImageUsage(_) => row("forget_uses", CHANGES_LEVEL, Registry).large(),
             Self::Access(change) => of_access(change),
             Self::OnBehalf(on_behalf) => of_on_behalf(on_behalf),
@@ -160,11 +162,11 @@ impl Command {
                 let tells_admissions = |commit: &Commit| commit.items.iter().any(|item| item.admitted_by.is_some());
                 of_replication(command).raised_if(tells_order_or_coverage(command), RELEASE_0_4_LEVEL).raised_if(
                     matches!(&**command, ReplicationCommand::Commit(commit) if tells_admissions(commit)),
-                    DRAFT_LEVEL,
+                    RELEASE_0_5_LEVEL,
                 )
             }
             // A full disk must not keep a revoked token alive, so it does not count as adding data.
-            Self::FollowDefinitions(follow) => row("follow_definitions", DRAFT_LEVEL, Registry)
+            Self::FollowDefinitions(follow) => row("follow_definitions", RELEASE_0_5_LEVEL, Registry)
                 .with_content(follow.changes.iter().map(|(key, item)| key.1.len() + item.bytes()).sum()),
             Self::Scan(command) => of_scan(command),
             Self::Gate(command) => match **command {
@@ -175,7 +177,7 @@ impl Command {
                 // Stored entries of the released levels name the level of this wrapper, whatever they contain.
                 let inner = evaluated.command.traits();
                 inner
-                    .raised_if(inner.level < DRAFT_LEVEL, RELEASE_0_3_LEVEL)
+                    .raised_if(inner.level < RELEASE_0_5_LEVEL, RELEASE_0_3_LEVEL)
                     .with_content(512 * evaluated.decisions.len())
             }
             #[cfg(feature = "next-level")]
@@ -212,7 +214,7 @@ fn of_access(change: &AccessChange) -> Traits {
         AccessChange::PutAccount(put) => row("put_account", ACCESS_LEVEL, Caller)
             .raised_if(put.password.as_ref().is_some_and(|hash| hash.bcrypt.is_some()), RELEASE_0_3_LEVEL)
             .raised_if(put.is_scanner.is_some(), RELEASE_0_3_LEVEL)
-            .raised_if(put.is_second_site.is_some(), DRAFT_LEVEL)
+            .raised_if(put.is_second_site.is_some(), RELEASE_0_5_LEVEL)
             .with_content(grants(put.grants.as_ref()) + 64 * put.groups.as_ref().map_or(0, BTreeSet::len))
             .adding_data_if(put.is_new),
         AccessChange::DeleteAccount { .. } => row("delete_account", ACCESS_LEVEL, Caller),
@@ -229,11 +231,11 @@ fn of_access(change: &AccessChange) -> Traits {
         }
         AccessChange::PutPolicy { policy, .. } => row("put_policy", ACCESS_LEVEL, Caller)
             .with_content(policy_bytes(policy))
-            .raised_if(has_groups_from(policy), DRAFT_LEVEL),
+            .raised_if(has_groups_from(policy), RELEASE_0_5_LEVEL),
         AccessChange::EditPolicy(edit) => {
             row(if edit.after.is_some() { "put_policy" } else { "delete_policy" }, SESSIONS_LEVEL, Caller)
                 .with_content(edit.before.iter().chain(&edit.after).map(policy_bytes).sum())
-                .raised_if(edit.before.iter().chain(&edit.after).any(has_groups_from), DRAFT_LEVEL)
+                .raised_if(edit.before.iter().chain(&edit.after).any(has_groups_from), RELEASE_0_5_LEVEL)
         }
         AccessChange::DeletePolicy { .. } => row("delete_policy", ACCESS_LEVEL, Caller),
         AccessChange::PutQuota { .. } => row("put_quota", ACCESS_LEVEL, Caller),
@@ -249,10 +251,10 @@ fn of_access(change: &AccessChange) -> Traits {
             row("take_first", ACCESS_LEVEL, Registry).raised_if(from.is_some(), AUDIT_LEVEL)
         }
         AccessChange::PutSession(put) => row("put_session", SESSIONS_LEVEL, Registry)
-            .raised_if(put.sealed.is_some() || put.is_for_token, crate::feature_level::DRAFT_LEVEL)
+            .raised_if(put.sealed.is_some() || put.is_for_token, crate::feature_level::RELEASE_0_5_LEVEL)
             .with_content(OVERHEAD_BYTES + put.refresh.as_ref().map_or(0, Bytes::len) + 64 * put.identity.groups.len()),
         AccessChange::RenewSession { step, .. } => row("renew_session", RELEASE_0_3_LEVEL, Registry)
-            .raised_if(*step == RenewalStep::GiveUp, crate::feature_level::DRAFT_LEVEL),
+            .raised_if(*step == RenewalStep::GiveUp, crate::feature_level::RELEASE_0_5_LEVEL),
         AccessChange::DeleteSession { .. } => row("delete_session", SESSIONS_LEVEL, Registry),
         AccessChange::SuspendExternalUser { .. } => row("suspend_person", RESTORE_LEVEL, Registry),
         AccessChange::DeleteExternalUser { .. } => row("delete_person", RESTORE_LEVEL, Caller),
@@ -263,12 +265,12 @@ fn of_access(change: &AccessChange) -> Traits {
             row("put_mirror", MIRRORS_LEVEL, Registry)
                 .with_content(certificates + 128 * items)
                 .raised_if(mirror.is_group(), RELEASE_0_3_LEVEL)
-                .raised_if(mirror.vanished == Vanished::Recent || !mirror.deltas.is_auto(), DRAFT_LEVEL)
+                .raised_if(mirror.vanished == Vanished::Recent || !mirror.deltas.is_auto(), RELEASE_0_5_LEVEL)
         }
         AccessChange::DeleteMirror { .. } => row("delete_mirror", MIRRORS_LEVEL, Registry),
-        AccessChange::PutTeam { team, .. } => row("put_team", DRAFT_LEVEL, Caller)
+        AccessChange::PutTeam { team, .. } => row("put_team", RELEASE_0_5_LEVEL, Caller)
             .with_content(rmp_serde::to_vec_named(team).map_or(0, |bytes| bytes.len())),
-        AccessChange::DeleteTeam { .. } => row("delete_team", DRAFT_LEVEL, Caller).large(),
+        AccessChange::DeleteTeam { .. } => row("delete_team", RELEASE_0_5_LEVEL, Caller).large(),
         AccessChange::Resource(change) => {
             of_resource_change(change).with_content(rmp_serde::to_vec_named(change).map_or(0, |bytes| bytes.len()))
         }
@@ -297,7 +299,7 @@ fn of_resource_change(change: &ResourceChange) -> Traits {
         ResourceChange::DeleteResource { .. } => row("delete_resource", RELEASE_0_3_LEVEL, Caller),
         ResourceChange::Replication { change, .. } => match change {
             ReplicationChange::Put(replication) => row("put_replication", RELEASE_0_3_LEVEL, Caller)
-                .raised_if(replication.follows_definitions || !replication.deltas.is_auto(), DRAFT_LEVEL),
+                .raised_if(replication.follows_definitions || !replication.deltas.is_auto(), RELEASE_0_5_LEVEL),
             ReplicationChange::Delete => row("delete_replication", RELEASE_0_3_LEVEL, Caller),
             ReplicationChange::Request { .. } | ReplicationChange::AcceptSource | ReplicationChange::Detach => {
                 row("run_replication", RELEASE_0_3_LEVEL, Caller)
@@ -327,7 +329,9 @@ fn of_replication(command: &ReplicationCommand) -> Traits {
         ReplicationCommand::AddMiss { .. } => row("add_miss", RELEASE_0_3_LEVEL, Registry),
         ReplicationCommand::SettleMiss { .. } => row("settle_miss", RELEASE_0_3_LEVEL, Registry),
         ReplicationCommand::SetUpload { .. } => row("set_upload", RELEASE_0_3_LEVEL, Registry),
-        ReplicationCommand::AddSavings { .. } => row("add_replication_savings", DRAFT_LEVEL, Registry).adding_data(),
+        ReplicationCommand::AddSavings { .. } => {
+            row("add_replication_savings", RELEASE_0_5_LEVEL, Registry).adding_data()
+        }
     }
 }
 
@@ -395,10 +399,10 @@ fn of_worker(command: &WorkerCommand) -> Traits {
                     + 256 * (record.resent.len() + record.state.progress.waiting.len()),
             ),
         WorkerCommand::EncryptWebhook { secrets, .. } => {
-            row("encrypt_webhook", DRAFT_LEVEL, Index).with_content(secrets.bytes.len())
+            row("encrypt_webhook", RELEASE_0_5_LEVEL, Index).with_content(secrets.bytes.len())
         }
         WorkerCommand::ReportPreload { report, .. } => {
-            row("report_preload", DRAFT_LEVEL, Registry).with_content(512 * report.images.len())
+            row("report_preload", RELEASE_0_5_LEVEL, Registry).with_content(512 * report.images.len())
         }
         WorkerCommand::AddCacheTraffic(_) => row("add_cache_traffic", RELEASE_0_3_LEVEL, Registry),
         WorkerCommand::AddPullCounts(counts) => {
@@ -428,7 +432,7 @@ fn of_mirror(command: &MirrorCommand) -> Traits {
         MirrorCommand::ReleaseFill { .. } => row("release_fill", MIRRORS_LEVEL, Registry),
         MirrorCommand::Evict { .. } => row("evict", MIRRORS_LEVEL, Index),
         MirrorCommand::AddTraffic { .. } => row("add_traffic", MIRRORS_LEVEL, Registry).adding_data(),
-        MirrorCommand::AddSavings { .. } => row("add_mirror_savings", DRAFT_LEVEL, Registry).adding_data(),
+        MirrorCommand::AddSavings { .. } => row("add_mirror_savings", RELEASE_0_5_LEVEL, Registry).adding_data(),
         MirrorCommand::SetLimit { .. } => row("set_limit", MIRRORS_LEVEL, Registry),
     }
 }

@@ -13,7 +13,7 @@ static NO_GROUPS: BTreeSet<String> = BTreeSet::new();
 const POSSIBLE_PREFIX: &str = "?:";
 
 /// Stands for a group that a token does not tell about, or with a final `*` for all that begin so. Only rules that deny hold for it.
-/// Needs [`crate::feature_level::DRAFT_LEVEL`].
+/// Needs [`crate::feature_level::RELEASE_0_5_LEVEL`].
 pub fn possible(group: &str) -> String {
     format!("{POSSIBLE_PREFIX}{group}")
 }

@@ -12,13 +12,13 @@ use roadstead_api::{accounts, browse, events, releases, tokens};
 use roadstead_core::api_error::bad_request;
 use roadstead_protocol::access::pattern::Pattern;
 use roadstead_protocol::access::team::{self, ListTeams, TeamView};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_types::message;
 
 impl ApiContext<'_> {
     /// The team of this name, or else all, whether or not the caller may see them.
     pub(crate) async fn teams(&self, name: Option<&str>) -> ApiResult<Vec<TeamView>> {
-        if self.level().await? < DRAFT_LEVEL {
+        if self.level().await? < RELEASE_0_5_LEVEL {
             return Ok(Vec::new());
         }
         Ok(self.index.query(ListTeams { name: name.map(str::to_owned) }).await?)

@@ -6,14 +6,14 @@ use roadstead_api::endpoint::Permission;
 use roadstead_api::preloads::{self as api, ImagePreloads};
 use roadstead_protocol::access::messages::AccountKind;
 use roadstead_protocol::command::Command;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_protocol::preload::{ListPreloads, MAX_PRELOAD_REPORT_BYTES, PreloadReport};
 use roadstead_protocol::worker::WorkerCommand;
 
 impl Handler for api::ListPreloads {
     async fn handle(self, context: ApiContext<'_>, (): ()) -> ApiResult<ImagePreloads> {
         let digest = context.resolve(&self.image).await?;
-        context.check_level(DRAFT_LEVEL).await?;
+        context.check_level(RELEASE_0_5_LEVEL).await?;
 
         let preloads = context.query(ListPreloads { repository: self.image.repository, digest }).await?;
         Ok(ImagePreloads { digest: digest.to_string(), preloads })

@@ -39,7 +39,7 @@ use roadstead_index::old_data::{self, OldData, OldMember};
 use roadstead_index::remote::{RemoteIndex, RemoteOptions};
 use roadstead_index::rpc_server::NodeRpcServer;
 use roadstead_protocol::access::messages::ListKeys;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_protocol::rpc::dial::{Dialer, resolve_nodes};
 use roadstead_protocol::rpc::identity::TlsIdentity;
 use roadstead_store::Store;
@@ -234,7 +234,7 @@ async fn refuse_missing_key(config: &Config, index: &Index) -> anyhow::Result<()
         let with_key = agreement::keys_of_nodes(&statuses).filter(|(_, keys)| !keys.is_empty()).count();
         anyhow::Ok(
             with_key == statuses.len()
-                && index.level().await? >= DRAFT_LEVEL
+                && index.level().await? >= RELEASE_0_5_LEVEL
                 && index.query(ListKeys).await?.iter().all(|key| key.encrypted_with.is_some()),
         )
     };

@@ -12,7 +12,7 @@ use crate::features::{audit, mirrors, quotas, teams};
 use crate::tables::Transaction;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::Outcome;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 
 pub fn change(
     transaction: &mut Transaction<'_>,
@@ -24,7 +24,7 @@ pub fn change(
         return Err(invalid(format!("a name has {MAX_LOOKUP_NAME_BYTES} bytes at most")));
     }
 
-    if entry.level >= DRAFT_LEVEL {
+    if entry.level >= RELEASE_0_5_LEVEL {
         followed_objects::check_and_record(transaction, change)?;
         team_objects::check_change(transaction, || authors::caller(transaction, entry), change)?;
     }

@@ -1,10 +1,10 @@
 //! Counts the blobs that are marked as damaged, so that an image is examined for them only while there are some.
 //!
-//! A mark from below [`DRAFT_LEVEL`] counts once a failed read has repeated it.
+//! A mark from below [`RELEASE_0_5_LEVEL`] counts once a failed read has repeated it.
 
 use crate::records::settings;
 use crate::tables::{Records, RecordsError, Table, Transaction, exists, keys, load};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_types::digest::Digest;
 
 /// The kind of key in [`Table::Counts`] for each counted blob. Without a digest, it has their number.
@@ -17,7 +17,7 @@ pub fn total_key() -> Vec<u8> {
 /// Records that a blob has got or lost its mark.
 pub(super) fn count(transaction: &mut Transaction<'_>, digest: &Digest, is_damaged: bool) -> Result<(), RecordsError> {
     let key = keys::count(DAMAGED_KIND, &keys::digest(digest));
-    if settings::level(transaction)? < DRAFT_LEVEL || exists(transaction, Table::Counts, &key)? == is_damaged {
+    if settings::level(transaction)? < RELEASE_0_5_LEVEL || exists(transaction, Table::Counts, &key)? == is_damaged {
         return Ok(());
     }
 

@@ -8,13 +8,13 @@ use crate::records::deleted::{self, DeletedManifest};
 use crate::records::manifests::{self, ManifestRecord};
 use crate::records::{settings, tag_history};
 use crate::tables::{Records, RecordsError, Table, decode, go_on_if, keys, try_scan_prefix};
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, RESTORE_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_5_LEVEL, RESTORE_LEVEL};
 use roadstead_protocol::retention::attached_to;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 
-/// The most deleted manifests of a repository that one deletion examines below [`DRAFT_LEVEL`].
+/// The most deleted manifests of a repository that one deletion examines below [`RELEASE_0_5_LEVEL`].
 const MAX_EXAMINED_MANIFESTS: usize = if cfg!(test) { 200 } else { 20_000 };
 
 /// The tags of attachments (`sha256-<hex>.sig`) that were deleted with a deleted manifest or after it, and where they pointed.
@@ -102,7 +102,7 @@ pub fn shared_with_deleted(
             shared.extend(other.manifest.children.into_iter().filter(|child| own.contains(child)));
         }
         examined += 1;
-        Ok(go_on_if(level >= DRAFT_LEVEL || examined < MAX_EXAMINED_MANIFESTS))
+        Ok(go_on_if(level >= RELEASE_0_5_LEVEL || examined < MAX_EXAMINED_MANIFESTS))
     })?;
 
     with_parts(records, name, shared, Some(image))

@@ -7,7 +7,7 @@ use crate::records::settings::ClockRecord;
 use crate::tables;
 use crate::tables::{ExpiredRecord, RecordsError, Table, Transaction, encode, keys};
 use roadstead_protocol::command::GcSettings;
-use roadstead_protocol::feature_level::{CHANGES_LEVEL, DRAFT_LEVEL};
+use roadstead_protocol::feature_level::{CHANGES_LEVEL, RELEASE_0_5_LEVEL};
 use roadstead_protocol::gate::SecurityEvent;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
@@ -27,7 +27,7 @@ pub fn add(
     change: Change,
     before: Option<Digest>,
 ) {
-    if entry.level >= DRAFT_LEVEL && matches!(change, Change::ManifestDeleted { .. }) {
+    if entry.level >= RELEASE_0_5_LEVEL && matches!(change, Change::ManifestDeleted { .. }) {
         followed::record_deletion(transaction);
     }
 

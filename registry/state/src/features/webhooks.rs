@@ -8,11 +8,11 @@ use crate::records::{deliveries, webhooks};
 use crate::tables::{Table, Transaction};
 use roadstead_protocol::command::{Outcome, Refusal};
 use roadstead_protocol::delivery::{RecordDeliveries, Resend};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_protocol::webhook::{StoredSecrets, Webhook, WebhookRecord};
 
 const MAX_WEBHOOKS: usize = 1000;
-const MAX_WEBHOOKS_BELOW_DRAFT: usize = 100;
+const MAX_WEBHOOKS_OF_0_4: usize = 100;
 
 fn unknown(name: &str) -> CommandError {
     Refusal::WebhookUnknown { name: name.to_owned() }.into()
@@ -41,7 +41,7 @@ pub fn put(
     webhook: &Webhook,
 ) -> Result<Outcome, CommandError> {
     let before = webhooks::get(transaction, name)?;
-    let most = if entry.level >= DRAFT_LEVEL { MAX_WEBHOOKS } else { MAX_WEBHOOKS_BELOW_DRAFT };
+    let most = if entry.level >= RELEASE_0_5_LEVEL { MAX_WEBHOOKS } else { MAX_WEBHOOKS_OF_0_4 };
     if before.is_none() && webhooks::all(transaction)?.len() >= most {
         return Err(invalid(format!("there can be at most {most} webhooks")));
     }

@@ -10,7 +10,7 @@ use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::pattern::matches_glob;
 use roadstead_protocol::changes::Promote;
 use roadstead_protocol::command::{Command, Refusal};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_protocol::replication::ReplicationCommand;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
@@ -20,7 +20,7 @@ const REFUSAL: Refusal = Refusal::Forbidden { denial: Denial::WriteOnce };
 
 /// Whether a command is refused if it moves or deletes a write-once tag.
 pub fn binds(level: u32, command: &Command) -> bool {
-    if level < DRAFT_LEVEL {
+    if level < RELEASE_0_5_LEVEL {
         return false;
     }
 

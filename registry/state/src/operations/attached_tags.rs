@@ -20,7 +20,7 @@ use crate::tables::{Records, RecordsError, Table, Transaction, keys};
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::changes::MountManifest;
 use roadstead_protocol::command::Refusal;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -87,7 +87,7 @@ pub(super) fn carry(
     attached: &Digest,
 ) -> Result<bool, CommandError> {
     if let Some(current) = tags::get(transaction, repository, tag)? {
-        if entry.level < DRAFT_LEVEL || includes(transaction, &current.digest, attached)? {
+        if entry.level < RELEASE_0_5_LEVEL || includes(transaction, &current.digest, attached)? {
             return Ok(false);
         }
         if !includes(transaction, attached, &current.digest)?

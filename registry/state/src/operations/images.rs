@@ -13,7 +13,7 @@ use crate::records::{blobs, deleted, links, repositories, tags};
 use crate::tables::{Records, RecordsError, Table, Transaction, keys};
 use roadstead_protocol::changes::{Changed, DeleteImages, MountManifest};
 use roadstead_protocol::command::{GcSettings, Outcome, Refusal};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_types::digest::Digest;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
@@ -39,7 +39,7 @@ fn check_mount_size(
     MountManifest { from, digest, .. }: &MountManifest,
     changes: usize,
 ) -> Result<(), CommandError> {
-    if entry.level < DRAFT_LEVEL && changes > MAX_IMAGE_CHANGES {
+    if entry.level < RELEASE_0_5_LEVEL && changes > MAX_IMAGE_CHANGES {
         return Err(Refusal::TooManyChanges { what: "records".into(), most: MAX_IMAGE_CHANGES as u64 }.into());
     }
     if changes <= MAX_MOUNT_CHANGES {
@@ -96,7 +96,7 @@ pub(super) fn mount_except(
         if let Some(digest) = mirrors::copies::missing_part(transaction, from, &next, &manifest)? {
             return Err(Refusal::NotFetched { digest }.into());
         }
-        if entry.level >= DRAFT_LEVEL {
+        if entry.level >= RELEASE_0_5_LEVEL {
             operations::manifests::check_intact(transaction, &manifest.blobs)?;
         }
         gates::admissions::guard_copy(transaction, entry, (from, &next), &manifest)?;
@@ -146,7 +146,7 @@ pub fn delete(
     };
 
     // A link that is left to expire would be renewed by any HEAD, and a leaked secret would stay downloadable.
-    let unlinks = delete.now && entry.level >= DRAFT_LEVEL;
+    let unlinks = delete.now && entry.level >= RELEASE_0_5_LEVEL;
     let its_blobs = match &delete.digest {
         Some(digest) if unlinks => deleted_parts::blobs_of(transaction, name, digest)?,
         _ => BTreeSet::new(),

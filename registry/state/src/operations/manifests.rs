@@ -16,7 +16,7 @@ use crate::records::{blobs, events, links, mirrors, pulls, referrers, repositori
 use crate::tables::{Records, RecordsError, Table, Transaction, keys};
 use crate::{features, operations};
 use roadstead_protocol::command::{DeleteManifest, ManifestPart, Outcome, PutManifest, Refusal};
-use roadstead_protocol::feature_level::{RELEASE_0_3_LEVEL, DRAFT_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_3_LEVEL, RELEASE_0_5_LEVEL};
 use roadstead_types::digest::Digest;
 use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
@@ -99,7 +99,7 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManife
 
     let existed = before.is_some();
     let intact = if existed { BTreeSet::new() } else { check_parts(transaction, put)? };
-    if entry.level >= DRAFT_LEVEL && !put.sparse {
+    if entry.level >= RELEASE_0_5_LEVEL && !put.sparse {
         let mut unchecked = blobs_with_platforms(transaction, put)?;
         unchecked.retain(|blob| !intact.contains(blob));
         check_intact(transaction, &unchecked)?;
@@ -107,7 +107,7 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutManife
 
     match before {
         None => add(transaction, entry, put)?,
-        Some(stored) if put.tags.is_empty() && entry.level >= DRAFT_LEVEL => {
+        Some(stored) if put.tags.is_empty() && entry.level >= RELEASE_0_5_LEVEL => {
             let record = ManifestRecord { pushed_again: Some(entry.time), ..stored };
             transaction.save(Table::Manifests, &keys::in_repository(name, &put.digest), &record);
         }

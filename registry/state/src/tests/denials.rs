@@ -7,8 +7,8 @@ use roadstead_config::AnonymousAccess;
 use roadstead_protocol::access::caller::Caller;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::command::OnBehalf;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
 use roadstead_protocol::feature_level::RELEASE_0_4_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 
 /// A registry at level 12, where a rule allows pushes to `allowed` and another denies them to `denied`.
 fn world(allowed: &str, denied: &str) -> World {
@@ -43,7 +43,7 @@ fn a_denial_holds_for_an_ldap_name_in_any_case_and_older_entries_keep_their_resu
         let mut world = world("authenticated", denied);
         assert!(can_push(&mut world, "ldap:JDoe", "ldap:Büro"), "{denied}");
 
-        world.raise(DRAFT_LEVEL);
+        world.raise(RELEASE_0_5_LEVEL);
         assert!(!can_push(&mut world, "ldap:JDoe", "ldap:Büro"), "{denied}");
         assert!(can_push(&mut world, "ldap:Other", "ldap:Staff"), "{denied}");
     }
@@ -55,7 +55,7 @@ fn the_case_of_a_name_counts_in_rules_that_allow_and_for_issuers() {
         [("ldap:jdoe", "user:other", "ldap:JDoe", false), ("authenticated", "corp:jdoe", "corp:JDoe", true)]
     {
         let mut world = world(allowed, denied);
-        world.raise(DRAFT_LEVEL);
+        world.raise(RELEASE_0_5_LEVEL);
         assert_eq!(can_push(&mut world, subject, "staff"), expected, "{subject}");
     }
 }

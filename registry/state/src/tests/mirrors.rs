@@ -9,7 +9,7 @@ use roadstead_api::mirrors::MirrorBody;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::changes::{MountManifest, MoveTags, TagMove, Undo};
 use roadstead_protocol::command::MountBlob;
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, MIRRORS_LEVEL, RELEASE_0_4_LEVEL, RESTORE_LEVEL};
+use roadstead_protocol::feature_level::{MIRRORS_LEVEL, RELEASE_0_4_LEVEL, RELEASE_0_5_LEVEL, RESTORE_LEVEL};
 use roadstead_protocol::mirror::{
     CacheFillLease, CacheFillState, CheckTag, ClaimFill, FetchedManifest, FinishFill, GetCacheFill, ListMirrors,
     ListUnconfirmedTags, Mirror, MirrorCommand, MirrorManagedBy, MirrorUsage, TagAtUpstream, Vanished,
@@ -239,9 +239,9 @@ fn a_mirror_that_deletes_recent_tags_needs_its_feature_level_and_is_the_default_
 
     let refusal = world.refused(define(|mirror| mirror.vanished = Vanished::Recent));
 
-    assert_eq!(refusal, Refusal::LevelNotInForce { needed: DRAFT_LEVEL, in_force: RELEASE_0_4_LEVEL });
+    assert_eq!(refusal, Refusal::LevelNotInForce { needed: RELEASE_0_5_LEVEL, in_force: RELEASE_0_4_LEVEL });
     assert_eq!(
-        [RELEASE_0_4_LEVEL, DRAFT_LEVEL].map(|level| Vanished::omitted(None, level)),
+        [RELEASE_0_4_LEVEL, RELEASE_0_5_LEVEL].map(|level| Vanished::omitted(None, level)),
         [Vanished::Keep, Vanished::Recent]
     );
 }

@@ -3,7 +3,7 @@
 use super::changes::{changed, delete, has_blob, target, undo};
 use super::*;
 use roadstead_protocol::changes::DeleteImages;
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_4_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_4_LEVEL, RELEASE_0_5_LEVEL};
 
 fn world(level: u32) -> World {
     super::changes::world_at(level)
@@ -27,7 +27,7 @@ fn push(world: &mut World, repository: &str, text: &str, layers: &[&str]) -> Dig
 fn no_head_keeps_the_layer_of_an_image_that_is_deleted_permanently() {
     let secret = Digest::of(b"secret");
     for (is_whole, was_deleted) in [(false, false), (false, true), (true, false), (true, true)] {
-        let mut world = world(DRAFT_LEVEL);
+        let mut world = world(RELEASE_0_5_LEVEL);
         let image = push(&mut world, "a", "leak", &["secret"]);
         if was_deleted {
             world.ok(delete("a", Some(image)));
@@ -50,7 +50,7 @@ fn an_entry_of_an_earlier_level_leaves_the_link_to_expire() {
 
 #[test]
 fn a_permanent_deletion_keeps_what_other_images_and_other_pushes_need() {
-    let mut world = world(DRAFT_LEVEL);
+    let mut world = world(RELEASE_0_5_LEVEL);
     let image = push(&mut world, "a", "leak", &["secret", "base", "restorable", "elsewhere"]);
     push(&mut world, "a", "kept", &["base"]);
     push(&mut world, "b", "kept", &["elsewhere"]);
@@ -70,7 +70,7 @@ fn a_permanent_deletion_keeps_what_other_images_and_other_pushes_need() {
 
 #[test]
 fn a_concurrent_push_of_a_deleted_layer_is_refused_until_it_uploads_the_layer_again() {
-    let mut world = world(DRAFT_LEVEL);
+    let mut world = world(RELEASE_0_5_LEVEL);
     let image = push(&mut world, "a", "leak", &["layer"]);
     let layer = Digest::of(b"layer");
     delete_now(&mut world, Some(image));
@@ -85,7 +85,7 @@ fn a_concurrent_push_of_a_deleted_layer_is_refused_until_it_uploads_the_layer_ag
 
 #[test]
 fn a_large_repository_has_no_link_left_after_the_last_step_of_its_permanent_deletion() {
-    let mut world = world(DRAFT_LEVEL);
+    let mut world = world(RELEASE_0_5_LEVEL);
     for number in 0..150 {
         world.push_image("a", &[number], &[]);
         world.push_blob("a", &[number, number]);
@@ -97,7 +97,7 @@ fn a_large_repository_has_no_link_left_after_the_last_step_of_its_permanent_dele
 
 #[test]
 fn a_permanent_deletion_keeps_the_platform_of_a_deleted_image_among_any_number_of_others() {
-    for (level, is_kept) in [(DRAFT_LEVEL, true), (RELEASE_0_4_LEVEL, false)] {
+    for (level, is_kept) in [(RELEASE_0_5_LEVEL, true), (RELEASE_0_4_LEVEL, false)] {
         let mut world = world(level);
         let platform = manifest("a", b"platform", &[], &[], &[]);
         let listed = [(platform.digest, platform.bytes.len())];

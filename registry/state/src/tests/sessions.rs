@@ -211,3 +211,36 @@ fn a_person_of_an_issuer_has_tokens_until_the_last_login_is_long_ago() {
     world.expire();
     assert!(world.ask(GetToken { id: token.id.clone() }).is_none());
 }
+
+#[test]
+fn the_login_of_a_person_outlasts_its_browser_until_its_renewal_is_given_up() {
+    use roadstead_protocol::access::messages::{GetLogin, RenewalStep, SealedSession};
+    let mut world = world();
+    world.ok(access(AccessChange::PutIssuer { name: "google".into(), issuer: issuer() }));
+    let subject = "google:bob@example.com";
+    let issuer_version = Some(IssuerVersion { issuer: "google".into(), version: world.position });
+    let bob = SessionIdentity { subject: subject.into(), name: None, groups: [].into(), proof: None, issuer_version };
+    let secret = SessionSecret::new(subject).unwrap();
+    let put = |is_new| PutSession {
+        id: secret.id.clone(),
+        hash: secret.hash(),
+        is_new,
+        identity: bob.clone(),
+        ends: None,
+        refresh: Some(Bytes::from_static(b"refresh")),
+        from: None,
+        sealed: is_new.then(|| SealedSession { key_id: "key".into(), bytes: Bytes::from_static(b"sealed") }),
+        is_for_token: !is_new,
+    };
+    let can_renew =
+        |world: &World| world.ask(GetLogin { subject: subject.into(), at: world.now }).unwrap().session.is_some();
+
+    world.ok(access(AccessChange::PutSession(Box::new(put(true)))));
+    world.later(SESSION_IDLE_MS + HOUR);
+    world.expire();
+    world.ok(access(AccessChange::PutSession(Box::new(put(false)))));
+    assert!(can_renew(&world) && !is_logged_in(&world, caller(&world, &secret)));
+
+    world.ok(access(AccessChange::RenewSession { id: secret.id.clone(), step: RenewalStep::GiveUp }));
+    assert!(!can_renew(&world));
+}

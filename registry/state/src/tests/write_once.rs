@@ -10,7 +10,7 @@ use roadstead_protocol::access::caller::Denial;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::changes::Undo;
 use roadstead_protocol::command::Evaluated;
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_4_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_4_LEVEL, RELEASE_0_5_LEVEL};
 
 const SEEDS: u64 = 12;
 const STEPS: u8 = 60;
@@ -55,7 +55,7 @@ fn first_violation(seed: u64, level: u32) -> Option<Command> {
 #[test]
 fn no_request_changes_a_write_once_tag_without_an_override() {
     for seed in seeds(SEEDS) {
-        assert_eq!(first_violation(seed, DRAFT_LEVEL), None, "seed {seed}");
+        assert_eq!(first_violation(seed, RELEASE_0_5_LEVEL), None, "seed {seed}");
     }
 }
 
@@ -66,7 +66,7 @@ fn entries_of_an_earlier_level_still_change_write_once_tags() {
 
 #[test]
 fn a_large_repository_with_a_write_once_tag_loses_nothing_in_the_first_step_of_its_deletion() {
-    let mut world = start(DRAFT_LEVEL);
+    let mut world = start(RELEASE_0_5_LEVEL);
     let mut images: Vec<_> = (0..60).map(|number| world.push_image("a", &[number], &[])).collect();
     images.sort();
     world.ok(move_tags(vec![tag_move("a", "v1", images.pop())]));
@@ -78,5 +78,5 @@ fn a_large_repository_with_a_write_once_tag_loses_nothing_in_the_first_step_of_i
 fn an_override_needs_its_level_also_with_the_decisions_of_gates() {
     let command = Command::Undo(Undo { position: 1, repository: None, overrides_write_once: true });
     let evaluated = Command::Evaluated(Box::new(Evaluated { revision: 0, decisions: Vec::new(), command }));
-    assert_eq!(evaluated.reader_level(), DRAFT_LEVEL);
+    assert_eq!(evaluated.reader_level(), RELEASE_0_5_LEVEL);
 }

@@ -165,13 +165,13 @@ fn low_level(image: &str, is_manual: bool) -> Hold {
 fn a_registry_at_a_served_level_is_not_held_back() {
     let previous = || running(PREVIOUS_IMAGE, OLDEST_SERVED_LEVEL, OLDEST_SERVED_LEVEL);
     let joining = NodeStatus { level_in_force: BELOW_SERVED, ..empty_node(new_id(0), 0) };
-    let misnamed = running(&tagged(-1), DRAFT_LEVEL, DRAFT_LEVEL).pinned(&tagged(-1));
+    let misnamed = running(&tagged(-1), INITIAL_LEVEL, INITIAL_LEVEL).pinned(&tagged(-1));
     check_holds(vec![
         ("it is new", new_registry(), None),
         ("it is new, with an unknown image", new_registry().pinned("roadstead@sha256:00"), None),
         ("it is upgraded", previous().manual(), None),
         ("it stays at the previous release", previous().pinned(PREVIOUS_IMAGE), None),
-        ("it goes back", running(OWN_IMAGE, DRAFT_LEVEL, OLDEST_SERVED_LEVEL).pinned(&tagged(0)), None),
+        ("it goes back", running(OWN_IMAGE, INITIAL_LEVEL, OLDEST_SERVED_LEVEL).pinned(&tagged(0)), None),
         ("only an empty node answers", previous().silent().first_pod(PREVIOUS_IMAGE, Some(joining)), None),
         ("its nodes are newer than their tag", misnamed, None),
     ]);
@@ -225,7 +225,7 @@ fn old_data_that_no_old_member_serves_starts_with_this_release() {
         ("they were held back, and stay down", old_cluster().down_after(IMAGE_TOO_OLD, 4), None),
         ("their level was low", low_cluster().manual().down_after(LEVEL_TOO_LOW, 4), None),
         ("the spec has changed since", old_cluster().down_after(IMAGE_TOO_OLD, 1).edited(), None),
-        ("an old backup was restored", running(OWN_IMAGE, DRAFT_LEVEL, BELOW_SERVED).manual(), None),
+        ("an old backup was restored", running(OWN_IMAGE, INITIAL_LEVEL, BELOW_SERVED).manual(), None),
     ]);
 }
 

@@ -264,7 +264,11 @@ impl Run {
         let model = &self.model;
         let all: BTreeSet<u32> = (0..model.wanted).collect();
         let members: BTreeSet<u32> = model.members.iter().filter_map(|member| model.ordinal(member.id)).collect();
-        let level = if model.template.number == DRAFT_LEVEL { OLDEST_SERVED_LEVEL } else { model.template.number };
+        let level = match model.template.number {
+            _ if model.is_manual => OLDEST_SERVED_LEVEL,
+            INITIAL_LEVEL => RELEASED_LEVEL,
+            other => other,
+        };
         let is_desired = members == all
             && model.members.len() == all.len()
             && model.members.iter().all(|member| member.voter && model.is_healthy(member.id))
@@ -303,12 +307,12 @@ proptest! {
 }
 
 #[test]
-fn an_upgrade_to_a_draft_ends_at_the_released_level() {
+fn an_upgrade_to_this_build_ends_at_the_released_level() {
     let mut run = Run::new(1);
     run.run_until_done();
-    run.model.template.number = DRAFT_LEVEL;
+    run.model.template.number = INITIAL_LEVEL;
     run.run_until_done();
-    assert_eq!(run.model.level, OLDEST_SERVED_LEVEL);
+    assert_eq!(run.model.level, RELEASED_LEVEL);
 }
 
 #[test]

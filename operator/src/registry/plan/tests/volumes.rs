@@ -166,15 +166,15 @@ fn a_registry_on_a_claim_only_expands_its_volume() {
 }
 
 /// A level of a later release.
-const AFTER_DRAFT: u32 = DRAFT_LEVEL + 1;
+const LATER_LEVEL: u32 = INITIAL_LEVEL + 1;
 
 /// Every node supports a level above the enabled one.
 fn newer(nodes: u32) -> TestIndex {
-    index(nodes).each(|status| status.level = AFTER_DRAFT)
+    index(nodes).each(|status| status.level = LATER_LEVEL)
 }
 
 fn enable_level() -> Expected {
-    Expected::Step(Step::EnableLevel { level: AFTER_DRAFT })
+    Expected::Step(Step::EnableLevel { level: LATER_LEVEL })
 }
 
 #[test]
@@ -189,25 +189,26 @@ fn a_feature_level_is_enabled_once_every_node_supports_it() {
         ),
         (
             "only one does",
-            index(3).node(0, |status| status.level = AFTER_DRAFT),
+            index(3).node(0, |status| status.level = LATER_LEVEL),
             Expected::Refused("all_know_the_level"),
         ),
         ("one does not respond", newer(3).down(0), Expected::Refused("all_caught_up")),
         ("one is behind", newer(3).behind(0), Expected::Refused("all_caught_up")),
-        ("already enabled", newer(3).each(|status| status.level_in_force = AFTER_DRAFT), Expected::Nothing),
+        ("already enabled", newer(3).each(|status| status.level_in_force = LATER_LEVEL), Expected::Nothing),
         ("no leader", newer(3).without_leader(), Expected::Nothing),
     ]);
 }
 
 #[test]
-fn a_draft_is_never_enabled() {
-    check(vec![("a draft", index(3).each(|status| status.level = DRAFT_LEVEL), Expected::Nothing)]);
+fn this_build_is_not_raised_beyond_the_released_level() {
+    let raised = index(3).each(|status| (status.level, status.level_in_force) = (INITIAL_LEVEL, RELEASED_LEVEL));
+    check(vec![("the released level is in force", raised, Expected::Nothing)]);
 }
 
 #[test]
 fn a_level_that_is_too_low_is_raised_by_the_operator_only_for_the_previous_release() {
     let low = || index(3).each(|status| status.level_in_force = BELOW_SERVED);
-    let current = || low().each(|status| status.level = DRAFT_LEVEL);
+    let current = || low().each(|status| status.level = INITIAL_LEVEL);
     let manual = |view: &mut IndexState| view.enables_levels = false;
     let failing = |status: &mut NodeStatus| status.raise_error = Some("the store fails".into());
     check(vec![

@@ -12,7 +12,7 @@ use roadstead_protocol::access::messages::{
     GetLogin, LoginView, RENEWAL_LEASE_MS, SealedSession, SessionIdentity, UNCONFIRMED_MS,
 };
 use roadstead_protocol::access::secret::SessionSecret;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 
 fn context(session: &str) -> String {
     format!("session:{session}")
@@ -28,7 +28,7 @@ impl Authenticator {
     ) -> Result<Option<SealedSession>, AuthError> {
         let Some(vouched) = &identity.issuer_version else { return Ok(None) };
         let level = index.level().await?;
-        if level < DRAFT_LEVEL {
+        if level < RELEASE_0_5_LEVEL {
             return Ok(None);
         }
 

@@ -20,7 +20,7 @@ use roadstead_protocol::access::messages::{
 };
 use roadstead_protocol::access::secret::SessionSecret;
 use roadstead_protocol::command::Refusal;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_types::time::Time;
 use roadstead_upstream::provider_refusal::Meaning;
 
@@ -95,7 +95,7 @@ impl SessionRenewal {
 
     /// Ends a session whose refresh token is of no more use.
     async fn end(&self) -> Result<SessionIdentity, AuthError> {
-        if self.index.level().await? < DRAFT_LEVEL {
+        if self.index.level().await? < RELEASE_0_5_LEVEL {
             return self.log_out().await;
         }
         self.step(RenewalStep::GiveUp).await?;

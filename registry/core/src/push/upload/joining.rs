@@ -12,7 +12,7 @@ use super::open_upload::{OpenUpload, submit};
 use super::{PushError, cancel_refused, find};
 use crate::request_context::RequestContext;
 use roadstead_protocol::command::{Command, JoinSegments};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_types::repository_name::RepositoryName;
 
 /// The limits of one join, for which a chunk has to wait.
@@ -25,7 +25,7 @@ pub async fn make_room(
     repository: &RepositoryName,
     upload: &SignedUploadId,
 ) -> Result<(), PushError> {
-    if context.level().await? < DRAFT_LEVEL {
+    if context.level().await? < RELEASE_0_5_LEVEL {
         return Err(PushError::TooManyChunks);
     }
 

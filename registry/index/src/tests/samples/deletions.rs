@@ -5,7 +5,7 @@ use crate::state::tables::keys;
 use crate::state::tables::{Records, Table};
 use roadstead_protocol::changes::{DeleteImages, MoveTags, Undo};
 use roadstead_protocol::command::{Command, PutManifest, RaiseLevel, Refusal, Reply};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 
 #[test]
 fn overrides_of_write_once_tags_of_all_released_versions_can_be_read() {
@@ -16,7 +16,7 @@ fn overrides_of_write_once_tags_of_all_released_versions_can_be_read() {
         Command::Undo(Undo { position: 7, repository: None, overrides_write_once: true }),
     ];
     check("commands-overriding", &commands);
-    assert!(commands.iter().all(|command| command.reader_level() == DRAFT_LEVEL));
+    assert!(commands.iter().all(|command| command.reader_level() == RELEASE_0_5_LEVEL));
 }
 
 #[test]
@@ -38,7 +38,8 @@ fn the_record_of_a_manifest_that_was_pushed_again_keeps_its_form() {
     let again = PutManifest { tags: Vec::new(), condition: None, ..first.unwrap() };
     let key = keys::in_repository(&again.repository, &again.digest);
 
-    let later = vec![Command::RaiseLevel(RaiseLevel { level: DRAFT_LEVEL }), Command::PutManifest(Box::new(again))];
+    let later =
+        vec![Command::RaiseLevel(RaiseLevel { level: RELEASE_0_5_LEVEL }), Command::PutManifest(Box::new(again))];
     let records = state(followed(entries(), later).iter().map(|(_, entry)| entry));
     let record = records.get(Table::Manifests, &key).unwrap().unwrap();
     assert!(String::from_utf8_lossy(&record).contains("pushed_again"));

@@ -41,7 +41,7 @@ pub struct PutSession {
     /// The address of the browser.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub from: Option<IpAddr>,
-    /// Makes a new session the [login](GetLogin) of its person. Needs feature level [`crate::feature_level::DRAFT_LEVEL`].
+    /// Makes a new session the [login](GetLogin) of its person. Needs feature level [`crate::feature_level::RELEASE_0_5_LEVEL`].
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub sealed: Option<SealedSession>,
     /// The use of a token has caused the renewal, so it does not keep the browser logged in. Needs the same feature level.
@@ -85,7 +85,7 @@ pub enum RenewalStep {
     /// The provider has failed.
     Postpone,
     /// The provider will not accept the refresh token again. Removes the session, even if it is the [login](GetLogin) of its person.
-    /// Needs feature level [`crate::feature_level::DRAFT_LEVEL`].
+    /// Needs feature level [`crate::feature_level::RELEASE_0_5_LEVEL`].
     GiveUp,
 }
 

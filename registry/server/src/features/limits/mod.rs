@@ -11,11 +11,11 @@ mod worker;
 use super::stored::StoredFeature;
 use crate::api::{ApiContext, ApiResult};
 use roadstead_api::limits::Limit;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 
 impl StoredFeature for Limit {
     /// Below that level, processes may run that would ignore it.
     async fn check(&self, context: ApiContext<'_>, _: &str) -> ApiResult {
-        context.check_level(DRAFT_LEVEL).await
+        context.check_level(RELEASE_0_5_LEVEL).await
     }
 }

@@ -11,7 +11,7 @@ use roadstead_protocol::access::team::{
     LeftByTeam, ListLeftByTeams, ListStoppedInTeams, StoppedObject, Team, TeamView,
 };
 use roadstead_protocol::access::unknown_names::{assigned_groups, subject_problem};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_protocol::retention::Mode;
 use roadstead_types::message;
 
@@ -73,7 +73,7 @@ async fn check_bounds(context: ApiContext<'_>, name: &str, team: &Team) -> ApiRe
 
 /// The objects that have stopped with a former administrator, of one team or of all.
 pub async fn stopped(context: ApiContext<'_>, team: Option<&str>) -> ApiResult<Vec<StoppedObject>> {
-    if context.level().await? < DRAFT_LEVEL {
+    if context.level().await? < RELEASE_0_5_LEVEL {
         return Ok(Vec::new());
     }
     Ok(context.index.query(ListStoppedInTeams { team: team.map(str::to_owned) }).await?)
@@ -101,7 +101,7 @@ async fn check_members(context: ApiContext<'_>, name: &str, team: &Team) -> ApiR
 
 /// The repositories that a team has given up, and that nobody has taken since.
 pub async fn left_by_teams(context: ApiContext<'_>) -> ApiResult<Vec<LeftByTeam>> {
-    if context.level().await? < DRAFT_LEVEL {
+    if context.level().await? < RELEASE_0_5_LEVEL {
         return Ok(Vec::new());
     }
     Ok(context.index.query(ListLeftByTeams).await?)

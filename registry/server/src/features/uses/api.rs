@@ -8,7 +8,7 @@ use roadstead_core::api_error::ApiError;
 use roadstead_index::IndexError;
 use roadstead_protocol::browse::without_host;
 use roadstead_protocol::command::{Command, Outcome, Refusal};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_protocol::uses::{
     ForgetImageUsage, FoundUse, GetImageUsage, ImageUse, ListClusters, ListUsedImages, MAX_NAMED_REPOSITORIES,
     MAX_NAMED_WORKLOADS, MAX_REPORTED_USES, MAX_WORKLOAD_NAME_BYTES, ReportImageUsage, UsedImage,
@@ -150,7 +150,7 @@ impl Handler for api::PutClusterImageUsage {
         check_name("cluster", cluster)?;
 
         let mut wanted = parse_report(&body);
-        if context.level().await? < DRAFT_LEVEL {
+        if context.level().await? < RELEASE_0_5_LEVEL {
             for used in wanted.values_mut() {
                 used.repositories.clear();
             }

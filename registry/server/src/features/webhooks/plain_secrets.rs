@@ -9,7 +9,7 @@ use roadstead_core::login::secret_encryption::SecretCipher;
 use roadstead_core::workers::{Job, repeat};
 use roadstead_index::{Index, IndexError};
 use roadstead_protocol::command::{Command, Refusal};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_protocol::webhook::ListWebhooks;
 use roadstead_protocol::worker::{GetRevisions, WorkerCommand};
 
@@ -31,7 +31,7 @@ impl Job for PlainSecrets {
 
     async fn run(&mut self, index: &Index) -> anyhow::Result<()> {
         let revisions = index.query_allow_stale(GetRevisions).await?.answer;
-        if self.cipher.is_empty() || revisions.level < DRAFT_LEVEL || revisions.webhooks == self.done {
+        if self.cipher.is_empty() || revisions.level < RELEASE_0_5_LEVEL || revisions.webhooks == self.done {
             return Ok(());
         }
 

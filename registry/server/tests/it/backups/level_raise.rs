@@ -16,7 +16,7 @@ use crate::support::cluster::Cluster;
 use crate::support::server::{Options, Server, faulty_binary};
 use crate::support::wait::eventually;
 
-/// Stands for a release with a higher level, since the level after the oldest one is still a draft.
+/// Stands for the next release. Between releases, this build has only a draft above the oldest level.
 fn next_release() -> Options {
     let environment = vec![("RAISE_TO_NEXT_LEVEL".to_owned(), "1".to_owned())];
     Options { binary: Some(faulty_binary()), environment, ..Options::default() }

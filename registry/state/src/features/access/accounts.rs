@@ -15,7 +15,7 @@ use roadstead_protocol::access::policy::MAX_DESCRIPTION_BYTES;
 use roadstead_protocol::access::secret::PasswordHash;
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_protocol::preload::PreloadReport;
 use roadstead_types::time::Time;
 
@@ -29,7 +29,7 @@ const MAX_MEMBERS: usize = 1000;
 /// accounts that exist tell it.
 pub fn had_temporary_administrator(records: &dyn Records, level: u32) -> Result<bool, RecordsError> {
     let access = counters::load(records)?;
-    if access.administrators > 0 || access.accounts == 0 || level >= DRAFT_LEVEL {
+    if access.administrators > 0 || access.accounts == 0 || level >= RELEASE_0_5_LEVEL {
         return Ok(access.had_temporary_administrator);
     }
 
@@ -65,7 +65,7 @@ pub fn replace(
         access.first = None;
     }
     if administrators == 0 && after.is_some_and(|account| account.is_administrator) {
-        access.had_temporary_administrator |= settings::level(transaction)? >= DRAFT_LEVEL;
+        access.had_temporary_administrator |= settings::level(transaction)? >= RELEASE_0_5_LEVEL;
     }
     access.administrators = administrators;
     counters::save(transaction, &access);

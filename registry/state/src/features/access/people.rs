@@ -11,7 +11,7 @@ use crate::records::queue::{self, Item};
 use crate::tables::{RecordsError, Table, Transaction};
 use roadstead_protocol::access::messages::{EXTERNAL_USER_RETENTION_MS, PutSession};
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_types::time::Time;
 
 /// Records what an issuer has said of a person just now. Returns the login that the session replaces.
@@ -32,7 +32,7 @@ pub(super) fn record_login(
     if before.is_none() {
         queue::push(transaction, due, &Item::ExternalUser { subject: identity.subject.clone() });
     }
-    let position = (entry.level >= DRAFT_LEVEL).then_some(entry.position);
+    let position = (entry.level >= RELEASE_0_5_LEVEL).then_some(entry.position);
     let person = ExternalUser {
         first_login: before.as_ref().map_or(position, |before| before.first_login),
         name: identity.name.clone(),

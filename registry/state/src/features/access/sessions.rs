@@ -11,7 +11,7 @@ use crate::tables::{RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::messages::{PutSession, RENEWAL_LEASE_MS, Renewal, RenewalStep};
 use roadstead_protocol::access::secret::SessionSecret;
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_protocol::lease::Term;
 use roadstead_types::time::Time;
 
@@ -44,7 +44,7 @@ pub fn put(transaction: &mut Transaction<'_>, entry: &Entry<'_>, put: &PutSessio
     }
 
     if put.identity.issuer_version.is_some()
-        && (put.identity.proof.is_none() || entry.level >= DRAFT_LEVEL)
+        && (put.identity.proof.is_none() || entry.level >= RELEASE_0_5_LEVEL)
         && let Some(replaced) = people::record_login(transaction, entry, put)?
         && sessions::get(transaction, &replaced.session, entry.time)?.is_none()
     {

@@ -16,12 +16,12 @@ use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::access::policy::{Grant, Verb};
 use roadstead_protocol::access::team::{self, TEAMS, Team};
 use roadstead_protocol::access::unknown_names::{is_account_name, is_team_object_name};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use strum::VariantArray;
 
 /// Whether a robot, a policy, a webhook or a retention policy can have this name.
 pub fn is_valid_name(records: &dyn Records, name: &str) -> Result<bool, RecordsError> {
-    Ok(is_account_name(name) || (is_team_object_name(name) && settings::level(records)? >= DRAFT_LEVEL))
+    Ok(is_account_name(name) || (is_team_object_name(name) && settings::level(records)? >= RELEASE_0_5_LEVEL))
 }
 
 /// Denies a change of what has the name of another team. The answer does not tell whether that team or its object exists.
@@ -35,7 +35,7 @@ pub fn authorize(
 
     // People from an issuer have tokens too, under their subjects.
     let is_own_token = matches!(action, Action::Operate) && caller.check_owner(&object.name).is_ok();
-    if is_own_token || name.len() > MAX_LOOKUP_NAME_BYTES || settings::level(records)? < DRAFT_LEVEL {
+    if is_own_token || name.len() > MAX_LOOKUP_NAME_BYTES || settings::level(records)? < RELEASE_0_5_LEVEL {
         return Ok(Ok(()));
     }
 
@@ -102,7 +102,7 @@ pub(super) fn bounding_team(
     grants: &[Grant],
     is_delegated: bool,
 ) -> Result<Option<u64>, CommandError> {
-    if settings::level(records)? < DRAFT_LEVEL {
+    if settings::level(records)? < RELEASE_0_5_LEVEL {
         return Ok(None);
     }
 

@@ -9,7 +9,7 @@ use crate::records::mirrors::usage;
 use crate::records::{repositories, settings};
 use crate::tables::{Records, RecordsError, Table, Transaction, go_on_if, has_prefix, load};
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_3_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_3_LEVEL, RELEASE_0_5_LEVEL};
 use roadstead_protocol::mirror::{DefinedMirror, MAX_MIRRORS, Mirror, MirrorManagedBy, PullLimit, split_mirror};
 use roadstead_types::repository_name::RepositoryName;
 
@@ -98,7 +98,7 @@ pub fn put(
         return Err(Refusal::MirrorHasPushed { repository }.into());
     }
 
-    if stops_publishing && entry.level >= DRAFT_LEVEL {
+    if stops_publishing && entry.level >= RELEASE_0_5_LEVEL {
         restrictions::set_all(transaction, &defined.name)?;
     }
     let outcome = save(transaction, &defined)?;

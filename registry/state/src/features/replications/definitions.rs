@@ -13,7 +13,7 @@ use crate::records::settings;
 use crate::tables::{RecordsError, Table, Transaction, load};
 use roadstead_protocol::access::unknown_names::is_account_name;
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_3_LEVEL, RELEASE_0_4_LEVEL, RELEASE_0_5_LEVEL};
 use roadstead_protocol::replication::{MAX_REPLICATIONS, Phase, Replication, ReplicationRecord, Task};
 use roadstead_protocol::resource::ReplicationChange;
 use roadstead_types::time::Time;
@@ -153,7 +153,7 @@ fn put(
     if entry.level >= RELEASE_0_4_LEVEL {
         sort_scopes(transaction)?;
     }
-    if entry.level >= DRAFT_LEVEL {
+    if entry.level >= RELEASE_0_5_LEVEL {
         replications::list_outbound(transaction)?;
     }
 

@@ -16,7 +16,7 @@ use crate::records::retention::{self, RepositoryState, Retentions};
 use crate::records::tags::{self, TagRecord};
 use crate::records::{repositories, settings};
 use crate::tables::{Records, RecordsError, Table, decode, keys, try_scan_prefix};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_protocol::retention::{
     Action, Newest, PauseReason, Ranking, Retention, RetentionDecision, Rules, TagFacts, TagPush, Usage, is_attachment,
 };
@@ -196,7 +196,7 @@ impl<'j> Evaluator<'j> {
         if !self.evaluates_untagged() || manifests::is_in_use(records, self.name, digest, record)? {
             return Ok(None);
         }
-        if settings::level(records)? >= DRAFT_LEVEL && write_once::protects_image(records, self.name, digest)? {
+        if settings::level(records)? >= RELEASE_0_5_LEVEL && write_once::protects_image(records, self.name, digest)? {
             return Ok(None);
         }
 

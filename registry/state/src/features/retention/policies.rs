@@ -16,13 +16,13 @@ use crate::tables::{Records, RecordsError, Table, Transaction, encode, scan_pref
 use roadstead_protocol::access::delegation::ObjectKind;
 use roadstead_protocol::access::pattern::matches_any;
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_protocol::followed::{Key, Kind};
 use roadstead_protocol::retention::{Allowance, CAUSE_PREFIX, ExceededLimit, Mode, Retention, Rules};
 use roadstead_types::repository_name::RepositoryName;
 
 const MAX_RETENTIONS: usize = 3000;
-const MAX_RETENTIONS_BELOW_DRAFT: usize = 500;
+const MAX_RETENTIONS_OF_0_4: usize = 500;
 
 /// The retention policies of a repository. Beyond the reach of its author, a retention policy only reports: it deletes nothing, what it has
 /// kept stays, and it has no readers.
@@ -83,7 +83,7 @@ pub fn store(
     name: &str,
     retention: &Retention,
 ) -> Result<Outcome, CommandError> {
-    let most = if entry.level >= DRAFT_LEVEL { MAX_RETENTIONS } else { MAX_RETENTIONS_BELOW_DRAFT };
+    let most = if entry.level >= RELEASE_0_5_LEVEL { MAX_RETENTIONS } else { MAX_RETENTIONS_OF_0_4 };
     let is_new = retention::get(transaction, name)?.is_none();
     if is_new && scan_prefix(transaction, Table::Retention, &[DEFINITION_KIND], usize::MAX)?.len() >= most {
         return Err(invalid(format!("there can be at most {most} retentions")));

@@ -14,7 +14,7 @@ use crate::records::objects::ObjectOwner;
 use crate::records::scans::{self, INVENTORY_KEY, Problem, Read};
 use crate::tables::{RecordsError, Table, Transaction};
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_4_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_4_LEVEL, RELEASE_0_5_LEVEL};
 use roadstead_protocol::gate::{SecurityEvent, SecurityEventKind};
 use roadstead_protocol::lease::Standing;
 use roadstead_protocol::scan::{
@@ -153,7 +153,7 @@ fn announce(transaction: &mut Transaction<'_>, entry: &Entry<'_>, found: &NewFin
     let mut is_partial = digests.len() >= NewFinding::MAX_DIGESTS;
     for mut place in places::describe(transaction, platforms)? {
         // All who may push to the repository read the event.
-        if entry.level >= DRAFT_LEVEL {
+        if entry.level >= RELEASE_0_5_LEVEL {
             place.uses.iter_mut().for_each(FoundUse::hide_foreign_workloads);
         }
         is_partial |= place.is_partial || place.uses.iter().any(|used| used.image.more > 0);

@@ -15,7 +15,7 @@ use crate::records::{links, replications};
 use crate::tables::{Records, RecordsError, Table, Transaction, keys};
 use roadstead_protocol::changes::Changed;
 use roadstead_protocol::command::{Outcome, Refusal};
-use roadstead_protocol::feature_level::{RELEASE_0_4_LEVEL, DRAFT_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_4_LEVEL, RELEASE_0_5_LEVEL};
 use roadstead_protocol::replication::{
     Commit, CopyState, InventoryItem, MAX_COMMITTED_ITEMS, Phase, ReplicationRecord, Task, subject_of,
 };
@@ -165,7 +165,7 @@ fn blobs_to_withhold<'i>(
     let mut found = Vec::new();
     for items in deletions.chunk_by(|one, next| one.repository == next.repository) {
         let name = &items[0].repository;
-        if entry.level < DRAFT_LEVEL || !follows_events(records, name)? {
+        if entry.level < RELEASE_0_5_LEVEL || !follows_events(records, name)? {
             continue;
         }
 

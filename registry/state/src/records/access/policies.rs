@@ -12,7 +12,7 @@ use roadstead_memory_cache::Cache;
 use roadstead_protocol::access::authorize::{Principal, Rules};
 use roadstead_protocol::access::compiled::CompiledRules;
 use roadstead_protocol::access::policy::{Policy, Verb};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 
 static RULES_CACHE: HashCache<Rules> = HashCache::new();
 
@@ -33,7 +33,7 @@ pub struct PoliciesInForce {
 
 /// The key of the rules in the caches, and whether rules that deny ignore the case of names from LDAP.
 fn cache_key(records: &dyn Records, policy_sum: Bytes) -> Result<(Bytes, bool), RecordsError> {
-    let ignores_ldap_case = !policy_sum.is_empty() && settings::level(records)? >= DRAFT_LEVEL;
+    let ignores_ldap_case = !policy_sum.is_empty() && settings::level(records)? >= RELEASE_0_5_LEVEL;
     // The same policies then decide differently, so the caches need another key.
     let key = if ignores_ldap_case { [&policy_sum[..], b"caseless"].concat().into() } else { policy_sum };
     Ok((key, ignores_ldap_case))

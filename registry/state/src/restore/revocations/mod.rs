@@ -33,7 +33,7 @@ use crate::tables::{Records, RecordsError, Table, Transaction, decode, scan_name
 use roadstead_protocol::access::messages::{AccessChange, AuditEntry, GetFirstAdministratorStatus};
 use roadstead_protocol::access::policy::Policy;
 use roadstead_protocol::access::team;
-use roadstead_protocol::feature_level::{DRAFT_LEVEL, RELEASE_0_4_LEVEL};
+use roadstead_protocol::feature_level::{RELEASE_0_4_LEVEL, RELEASE_0_5_LEVEL};
 use roadstead_protocol::gate::{EXCEPTIONS, GATES};
 use roadstead_protocol::resource::{ResourceChange, stored_name};
 use roadstead_protocol::webhook::{ListWebhooks, WebhookRecord};
@@ -296,7 +296,7 @@ impl Carrier<'_, '_> {
         if counters::load(self.transaction)?.administrators == reserved {
             successors.into_iter().try_for_each(|(name, later)| self.adopt_administrator(name, later))?;
         }
-        let was_closed = self.later.had_administrator && self.entry.level >= DRAFT_LEVEL;
+        let was_closed = self.later.had_administrator && self.entry.level >= RELEASE_0_5_LEVEL;
         let setup_token = self.later.counters.first.clone();
         Ok(self.change_counters(|counters| {
             counters.administrators -= reserved;

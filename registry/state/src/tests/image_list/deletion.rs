@@ -4,7 +4,7 @@ use super::super::changes::{changed, has_manifest, target};
 use super::*;
 use roadstead_protocol::access::messages::AccessChange;
 use roadstead_protocol::changes::Changed;
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_protocol::image_list::{DeleteSelected, DeletionPlan, PlanDeletion, SpareReason};
 use roadstead_protocol::uses::{ImageUse, RecordPulls, ReportImageUsage, UsedImage};
 
@@ -146,7 +146,7 @@ fn an_image_stays_while_an_image_runs_that_a_tag_attaches_to_it() {
 
 #[test]
 fn an_untagged_image_is_pruned_a_grace_period_after_the_last_push_of_it_or_its_platform() {
-    let mut world = world(DRAFT_LEVEL);
+    let mut world = world(RELEASE_0_5_LEVEL);
     let platform = manifest("a", b"platform", &[], &[], &[]);
     let index = manifest("a", b"index", &[], &[(platform.digest, platform.bytes.len())], &[]);
     world.ok(put(platform.clone()));
@@ -168,7 +168,7 @@ fn an_untagged_image_is_pruned_a_grace_period_after_the_last_push_of_it_or_its_p
 
 #[test]
 fn a_selection_keeps_an_image_that_was_pulled_within_its_age() {
-    let mut world = world(DRAFT_LEVEL);
+    let mut world = world(RELEASE_0_5_LEVEL);
     let pinned = world.push_image("a", b"pinned", &[]);
     let tagged = world.push_image("a", b"tagged", &["pr-1"]);
     world.push_image("a", b"idle", &[]);

@@ -5,7 +5,7 @@ use crate::registry::plan::hold::{IMAGE_TOO_OLD, LEVEL_TOO_LOW};
 
 const OLD: Template = Template { number: BELOW_SERVED, kind: PodBehavior::Good };
 const PREVIOUS: Template = Template { number: OLDEST_SERVED_LEVEL, kind: PodBehavior::Good };
-const CURRENT: Template = Template { number: DRAFT_LEVEL, kind: PodBehavior::Good };
+const CURRENT: Template = Template { number: INITIAL_LEVEL, kind: PodBehavior::Good };
 
 impl Run {
     /// A cluster at a low level, at the moment when the operator is upgraded.

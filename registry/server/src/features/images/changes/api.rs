@@ -28,7 +28,7 @@ use roadstead_protocol::changes::{
     RESTORE_CAUSE, SkipReason, Skipped, TagMove, Undo,
 };
 use roadstead_protocol::command::{Command, Condition, Outcome, Refusal};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_protocol::query::{GetManifest, GetStatus, Lookup, TagHistory};
 use roadstead_types::digest::Digest;
 use roadstead_types::image_name::ImageName;
@@ -60,7 +60,7 @@ impl ApiContext<'_> {
 
     /// Whether a command must carry the override. Below the feature level that knows it, the role `admin` is enough.
     async fn overrides(&self, write_once: OverrideWriteOnce) -> Result<bool, IndexError> {
-        Ok(write_once.0 && self.level().await? >= DRAFT_LEVEL)
+        Ok(write_once.0 && self.level().await? >= RELEASE_0_5_LEVEL)
     }
 
     pub(crate) async fn submit_change(&self, command: Command) -> Result<Changed, ApiError> {

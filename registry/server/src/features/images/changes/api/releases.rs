@@ -10,7 +10,7 @@ use roadstead_core::api_error::ApiError;
 use roadstead_protocol::access::policy::Verb;
 use roadstead_protocol::browse::shortened_digest;
 use roadstead_protocol::changes::{LacksAttachments, MAX_TAG_MOVES};
-use roadstead_protocol::feature_level::DRAFT_LEVEL;
+use roadstead_protocol::feature_level::RELEASE_0_5_LEVEL;
 use roadstead_protocol::query::TagHistory;
 use roadstead_types::digest::Digest;
 use roadstead_types::image_name::ImageName;
@@ -75,7 +75,7 @@ async fn lacks_attachments(context: &ApiContext<'_>, body: &TagMoveBody) -> Resu
 /// The moves of a release that is in place which must be repeated, because their images have been signed since.
 async fn moves_to_repeat(context: &ApiContext<'_>, moves: Vec<TagMoveBody>) -> Result<Vec<TagMoveBody>, ApiError> {
     let mut repeated = Vec::new();
-    if context.level().await? < DRAFT_LEVEL {
+    if context.level().await? < RELEASE_0_5_LEVEL {
         return Ok(repeated);
     }
 
