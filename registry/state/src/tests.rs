@@ -22,6 +22,7 @@ mod policies;
 mod promotions;
 mod pushing;
 mod quotas;
+mod recording;
 mod refusals;
 mod replications;
 mod repository_admins;
@@ -135,6 +136,7 @@ impl World {
 
     fn apply(&mut self, proposal: &Proposal) -> Reply {
         self.position += 1;
+        recording::record(self.position, proposal);
         let run = |oldest| {
             let mut transaction = Transaction::continue_from(&self.records, ChecksumChain::default(), oldest);
             let reply = apply(&mut transaction, self.position, proposal).unwrap();

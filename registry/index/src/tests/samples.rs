@@ -51,6 +51,7 @@ mod delegation;
 mod deletions;
 mod first_level;
 mod followed;
+mod histories;
 mod level_12;
 mod managed_by;
 mod mirrors;

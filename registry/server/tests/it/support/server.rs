@@ -254,7 +254,19 @@ impl Drop for Server {
             let _ = process.child.kill();
             let _ = process.child.wait();
         }
+        if let Some(recordings) = std::env::var_os("RECORDED_HISTORIES") {
+            record_log(self.data(), Path::new(&recordings));
+        }
     }
+}
+
+/// Keeps the log of the index for the samples of a release: see `registry/index/src/tests/samples/histories.rs`.
+fn record_log(data: &Path, recordings: &Path) {
+    let thread = std::thread::current();
+    let name = |number| recordings.join(format!("{}-{number}", thread.name().unwrap_or_default()));
+    let copy = (1..u32::MAX).map(name).find(|copy| !copy.exists()).unwrap();
+    // A process without an index has no log.
+    let _ = Command::new("cp").args(["-r", "--sparse=always"]).arg(data.join("index/log")).arg(copy).output();
 }
 
 /// The command `roadstead` without the environment variables that hold its settings, or credentials for Azure or Google.
