@@ -2,8 +2,8 @@ apiVersion: v2
 name: roadstead
 description: The operator of Roadstead, a replicated OCI image registry that runs in the cluster and stores its images in object storage or on a volume.
 type: application
-version: 0.4.0
-appVersion: 0.4.0
+version: 0.5.0
+appVersion: 0.5.0
 kubeVersion: ">=1.31.0-0"
 keywords: [registry, oci, container, image, operator, raft, s3, azure, gcs]
 annotations:

@@ -86,7 +86,7 @@ var objectRules = []rule{
 			set, _, _ := strings.Cut(where, ":")
 			image := expected[set]
 			if image == "" {
-				image = repository + ":0.4.0"
+				image = repository + ":0.5.0"
 			}
 			if stringAt(container, "image") != image {
 				r.errorf("%s runs %s", where, stringAt(container, "image"))
