@@ -26,6 +26,7 @@ mod webhook;
 
 use std::convert::identity;
 use std::fmt::Debug;
+use std::hash::{DefaultHasher, Hash, Hasher};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -36,7 +37,7 @@ use k8s_openapi::apimachinery::pkg::apis::meta::v1::Condition;
 use kube::core::PartialObjectMeta;
 use kube::runtime::controller::{Action, Controller};
 use kube::runtime::reflector::{ObjectRef, Store};
-use kube::runtime::{Config, watcher};
+use kube::runtime::{Config, PredicateConfig, WatchStreamExt, reflector, watcher};
 use kube::{Resource, ResourceExt};
 use roadstead_api::exceptions::Exception;
 use roadstead_api::gates::Gate;
@@ -245,6 +246,15 @@ pub async fn run(operator: Operator, namespace: Option<String>) {
 /// The controllers only watch the metadata of objects.
 type Watched<K> = PartialObjectMeta<K>;
 
+/// A hash without the status and the finalizers, so that what a reconciliation writes does not cause the next one.
+#[allow(clippy::unnecessary_wraps, reason = "the signature of a predicate")]
+fn what_users_change<K: Resource>(object: &K) -> Option<u64> {
+    let meta = object.meta();
+    let mut hasher = DefaultHasher::new();
+    (meta.generation, meta.deletion_timestamp.is_some(), &meta.labels, &meta.annotations).hash(&mut hasher);
+    Some(hasher.finish())
+}
+
 async fn run_controller<K: AccessResource>(
     context: &Context,
     namespace: Option<&String>,
@@ -252,10 +262,13 @@ async fn run_controller<K: AccessResource>(
 ) {
     let operator = &context.operator;
     let watches = WatchErrors::new(K::KIND, &operator.metrics);
-    let controller = Controller::new(
-        api::<Watched<K>>(&operator.client, namespace),
-        watcher::Config::default().page_size(WATCH_PAGE_SIZE),
-    );
+    let (store, writer) = reflector::store();
+    let config = watcher::Config::default().page_size(WATCH_PAGE_SIZE);
+    let changes = watcher(api::<Watched<K>>(&operator.client, namespace), config)
+        .reflect(writer)
+        .applied_objects()
+        .predicate_filter(what_users_change, PredicateConfig::default());
+    let controller = Controller::for_stream(changes, store);
 
     let kind_context = Arc::new((context.clone(), controller.store()));
     configure(controller)

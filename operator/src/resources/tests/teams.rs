@@ -51,3 +51,23 @@ fn the_looks_at_unchanged_teams_do_not_grow_with_their_number() {
     let seconds = [1, 75, 300, 750, 100_000].map(|teams| super::super::resync_interval(teams).as_secs());
     assert_eq!(seconds, [30, 30, 120, 300, 300]);
 }
+
+#[test]
+fn only_what_users_change_causes_a_reconciliation() {
+    let hash = |more: serde_json::Value| {
+        let mut metadata = json!({ "name": "shop", "generation": 1 });
+        metadata.as_object_mut().unwrap().extend(more.as_object().unwrap().clone());
+        let metadata = serde_json::from_value(metadata).unwrap();
+        super::super::what_users_change(&k8s_openapi::api::core::v1::Secret { metadata, ..Default::default() })
+    };
+
+    let plain = hash(json!({}));
+    assert_eq!(hash(json!({ "resourceVersion": "2", "finalizers": ["roadstead.dev/access"] })), plain);
+    for change in [
+        json!({ "generation": 2 }),
+        json!({ "deletionTimestamp": "2027-01-01T00:00:00Z" }),
+        json!({ "annotations": { "roadstead.dev/adopt": "true" } }),
+    ] {
+        assert_ne!(hash(change.clone()), plain, "{change}");
+    }
+}
