@@ -13,6 +13,7 @@ use crate::support::archive::wait_until_archived;
 use crate::support::bucket::{Bucket, Cloud};
 use crate::support::s3::{Fault, Minio, Service};
 use crate::support::server::{Options, Server};
+use crate::support::wait::eventually;
 use crate::support::{Client, noise};
 
 const MIB: usize = 1 << 20;
@@ -140,8 +141,19 @@ async fn sixteen_pulls_and_four_pushes_succeed_on_a_minio_that_takes_eight_reque
     let new: Vec<_> = (16..20).map(|seed| noise(seed, 96 * MIB)).collect();
     let old_digests = join_all(old.iter().map(|layer| client.push_blob("app", layer))).await;
 
+    // On a busy machine, the load alone may never have nine requests at once. So downloads that are not read take all places at first.
+    let of_neighbor = ["storage.s3.prefix=neighbor", "cache.enabled=false"].map(str::to_owned).to_vec();
+    let neighbor = Server::with(Options { set: [minio.settings(), of_neighbor].concat(), ..Options::default() }).await;
+    let path = format!("/v2/app/blobs/{}", neighbor.client().push_blob("app", &old[0]).await);
+    let unread = join_all((0..8).map(|_| neighbor.client().request("GET", &path).open())).await;
+    let refusal = async {
+        let is_throttled = async || server.log().contains("the object storage throttles requests");
+        eventually("MinIO refuses a request", is_throttled).await;
+        drop(unread);
+    };
+
     let pulls = join_all(old_digests.iter().zip(&old).map(|(digest, layer)| pull(client, digest, layer)));
-    let (new_digests, _) = tokio::join!(join_all(new.iter().map(|layer| client.push_blob("app", layer))), pulls);
+    let pushes = join_all(new.iter().map(|layer| client.push_blob("app", layer)));
+    let (new_digests, ..) = tokio::join!(pushes, pulls, refusal);
     join_all(new_digests.iter().zip(&new).map(|(digest, layer)| pull(client, digest, layer))).await;
-    assert!(server.log().contains("the object storage throttles requests"), "MinIO has refused nothing");
 }
