@@ -57,6 +57,12 @@ impl Cluster {
         for name in cluster.index.iter().chain(&cluster.registries).filter(|name| *name != absent) {
             cluster.start(name);
         }
+        // The index time then leaps over the age of the recording, and uploads that began before have expired.
+        within(WAIT_TIMEOUT, "the leader has confirmed its clock", async || {
+            let members = cluster.status()["members"].as_array().cloned().unwrap_or_default();
+            members.iter().any(|member| member["leads"] == true && member["time_paused"] == false)
+        })
+        .await;
         within(WAIT_TIMEOUT, "the cluster serves", async || {
             let answer = cluster.client(0).request("GET", "/v2/_catalog").try_send().await;
             answer.is_ok_and(|answer| answer.status == 200)
@@ -314,15 +320,18 @@ impl Cluster {
         .await;
     }
 
-    /// Waits until a node has applied all entries of the leader.
+    /// Waits until a node has applied all entries that the leader has now. Clients may add more meanwhile.
     pub async fn wait_until_caught_up(&self, name: &str) {
         let address = self.address(name);
+        let mut end = None;
         within(WAIT_TIMEOUT, format!("{name} has caught up"), async || {
             let status = self.status();
             let members = status["members"].as_array().cloned().unwrap_or_default();
-            let end = members.iter().find(|member| member["leads"] == true).map(|member| member["end"].clone());
-            let mine = members.iter().filter(|member| member["name"] == address.as_str());
-            end.is_some() && mine.map(|member| Some(member["applied"].clone())).any(|applied| applied == end)
+            let Some(leader) = members.iter().find(|member| member["leads"] == true) else { return false };
+            // A new leader can have a shorter log.
+            end = end.into_iter().chain(leader["end"].as_u64()).min();
+            let mut mine = members.iter().filter(|member| member["name"] == address.as_str());
+            end.is_some() && mine.any(|member| member["applied"].as_u64() >= end)
         })
         .await;
     }
