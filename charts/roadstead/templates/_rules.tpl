@@ -143,7 +143,7 @@
 # RegistryTeam.
 - apiGroups: [""]
   resources: [namespaces]
-  verbs: [get, list]
+  verbs: [get, list, watch]
 {{- end -}}
 {{/* The operator in all namespaces, if it reports which images are used: with uses.enabled, or to a Registry with teams. */}}
 {{- define "roadstead.usesRules" -}}

@@ -236,7 +236,7 @@ pub const ROLES: [Role; 9] = [
             rule(
                 CORE_GROUP,
                 &["namespaces"],
-                &["get", "list"],
+                WATCH_VERBS,
                 "Check whether a namespace accepts pull secrets from RegistryRobots of another one, and find those that consent to a RegistryTeam.",
             ),
         ],

@@ -229,7 +229,10 @@ pub async fn run(operator: Operator, namespace: Option<String>) {
             )
         }),
         run_controller::<RegistryPolicy>(&context, namespace.as_ref(), identity),
-        Box::pin(run_controller::<RegistryTeam>(&context, namespace.as_ref(), identity)),
+        Box::pin(run_controller(&context, namespace.as_ref(), |controller: Controller<Watched<RegistryTeam>>| {
+            let changes = team::consent::changes(&context.operator, controller.store());
+            controller.reconcile_on(changes)
+        })),
         Box::pin(run_controller::<RegistryQuota>(&context, namespace.as_ref(), identity)),
         Box::pin(run_controller::<RegistryIssuer>(&context, namespace.as_ref(), identity)),
         Box::pin(run_controller::<RegistryRetention>(&context, namespace.as_ref(), identity)),

@@ -1,5 +1,6 @@
 //! Reconciles a RegistryTeam: a team with the same name in the registry, and the namespaces that serve themselves in it.
 
+pub(super) mod consent;
 mod namespaces;
 
 use std::time::Duration;

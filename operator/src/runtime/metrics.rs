@@ -29,7 +29,7 @@ metrics! {
         /// Reconciliations of objects that could not be parsed.
         pub unreadable_objects: IntCounter = "roadstead_operator_unreadable_total",
         /// Failed watch and list requests. `watch` is `registries`, `backups`, `users`, `robots`, `policies`, `quotas`, `issuers`,
-        /// `retentions`, `webhooks`, `replications`, `releases` or `preloads`, each with the objects made for them.
+        /// `retentions`, `webhooks`, `replications`, `releases` or `preloads`, each with the objects made for them, or `namespaces`.
         pub watch_errors: IntCounterVec = "roadstead_operator_watch_errors_total" ["watch"],
         /// Whether this operator holds the lease, and therefore acts.
         pub leads: IntGauge = "roadstead_operator_leads",
