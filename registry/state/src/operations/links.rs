@@ -179,13 +179,15 @@ pub(super) fn hold(
     Ok(true)
 }
 
-/// Hides a link from clients, unless a manifest references it.
+/// Hides a link from clients, unless a manifest references it. They cannot delete it then, so it is set aside.
 pub(super) fn withhold(
     transaction: &mut Transaction<'_>,
+    now: Time,
     name: &RepositoryName,
     digest: &Digest,
 ) -> Result<(), RecordsError> {
-    if let Some(link) = links::served(transaction, name, digest)?.filter(|link| link.references == 0) {
+    if let Some(mut link) = links::served(transaction, name, digest)?.filter(|link| link.references == 0) {
+        set_aside(transaction, now, name, digest, &mut link)?;
         links::save(transaction, name, digest, &Link { is_withheld: true, ..link });
     }
     Ok(())

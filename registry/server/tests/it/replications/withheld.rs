@@ -122,7 +122,7 @@ async fn an_image_that_may_lack_a_withheld_layer_is_copied_without_it() {
 }
 
 #[tokio::test]
-async fn a_layer_that_has_arrived_without_its_manifest_is_withheld_too() {
+async fn a_layer_that_has_arrived_without_its_manifest_is_withheld_and_counts_for_no_quota() {
     let (primary, second) = pair().await;
     restrict(&second, "small/**").await;
     let mut manifest = primary.client().image("small/app", "one").await;
@@ -130,10 +130,16 @@ async fn a_layer_that_has_arrived_without_its_manifest_is_withheld_too() {
     primary.client().put_manifest("small/app", "1", &manifest).await.expect(201);
     shows(&second, "small/app:1").await;
     assert!(serves_layer(&second, "small/app").await);
+    let used_bytes = || {
+        let quotas = cli(&second, "quota list --json", "").unwrap().parse::<serde_json::Value>().unwrap();
+        quotas[0]["shares"].as_array().unwrap().iter().map(|share| share["bytes"].as_u64().unwrap()).sum::<u64>()
+    };
+    assert!(used_bytes() > 0);
 
     cli(&primary, "image delete small/app:1 --now --yes", "").unwrap();
     let later = primary.client().push_image("app", "2", "two").await;
     arrives(&second, "app", "2", Some(later)).await;
 
     assert!(!serves_layer(&second, "small/app").await);
+    assert_eq!(used_bytes(), 0);
 }

@@ -150,7 +150,7 @@ pub(super) fn apply(
     }
 
     for (name, blob) in blobs {
-        operations::links::withhold(transaction, name, &blob)?;
+        operations::links::withhold(transaction, entry.time, name, &blob)?;
     }
     Ok(Outcome::Changed(changed))
 }
