@@ -92,8 +92,13 @@ pub fn shared_with_deleted(
         return Ok(BTreeSet::new());
     }
 
-    // The undo window bounds the scan. A limit would cost an image beyond it a platform, and a refusal would keep a leaked secret.
     let own = with_parts(records, name, vec![*image], None)?;
+    let has_parts = own.len() > 1;
+    if !has_parts {
+        return Ok(BTreeSet::new());
+    }
+
+    // The undo window bounds the scan. A limit would cost an image beyond it a platform, and a refusal would keep a leaked secret.
     let mut shared = Vec::new();
     let mut examined = 0;
     try_scan_prefix(records, Table::DeletedManifests, &keys::repository(name), false, |key, value| {

@@ -41,6 +41,23 @@ fn no_head_keeps_the_layer_of_an_image_that_is_deleted_permanently() {
 }
 
 #[test]
+fn freeing_an_image_without_parts_reads_no_other_deleted_manifest() {
+    let mut world = world(RELEASE_0_5_LEVEL);
+    let images: Vec<_> = (0..20).map(|number| push(&mut world, "a", &format!("v{number}"), &["base"])).collect();
+    for image in &images {
+        world.ok(delete("a", Some(*image)));
+    }
+
+    let free = DeleteImages { repository: name("a"), digest: Some(images[0]), now: true, overrides_write_once: false };
+    let counting = Counting::new(&world.records);
+    let proposal = world.proposal(Command::DeleteImages(free));
+    let reply = apply(&mut Transaction::new(&counting), world.position + 1, &proposal).unwrap();
+
+    assert_eq!(changed(reply.unwrap()).manifests, 1);
+    assert!(!counting.seen.take().contains(&Table::DeletedManifests));
+}
+
+#[test]
 fn an_entry_of_an_earlier_level_leaves_the_link_to_expire() {
     let mut world = world(RELEASE_0_4_LEVEL);
     let image = push(&mut world, "a", "leak", &["secret"]);
