@@ -35,11 +35,11 @@ pub fn record_end(transaction: &mut Transaction<'_>, entry: &Entry<'_>, image: &
     match image {
         _ if entry.level < RETENTION_LEVEL => {}
         UsedImage::Digest(digest) => digests.extend(manifests::is_stored(transaction, digest)?.then_some(*digest)),
+        UsedImage::Tag { repository, tag } if entry.level >= RELEASE_0_3_LEVEL => {
+            digests.extend(meant_by(transaction, repository, tag)?.into_iter().map(|(_, digest)| digest));
+        }
         UsedImage::Tag { repository, tag } => {
-            let counts_every_name = entry.level >= RELEASE_0_3_LEVEL;
-            for name in if counts_every_name { meant_by(transaction, repository)? } else { vec![repository.clone()] } {
-                digests.extend(tags::get(transaction, &name, tag)?.map(|record| record.digest));
-            }
+            digests.extend(tags::get(transaction, repository, tag)?.map(|record| record.digest));
         }
     }
 

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use crate::features::places::MAX_RELATED;
 use crate::features::uses::names::meant_by;
-use crate::records::{manifests, scans, tags};
+use crate::records::{manifests, scans};
 use crate::tables::{Records, RecordsError, Table, exists, keys};
 use roadstead_protocol::scan::queries::{RunningImage, RunningPage};
 use roadstead_protocol::uses::UsedImage;
@@ -19,9 +19,8 @@ pub fn running_platforms(
     match image {
         UsedImage::Digest(digest) => left.push((*digest, None, None)),
         UsedImage::Tag { repository, tag } => {
-            for name in meant_by(records, repository)? {
-                left.extend(tags::get(records, &name, tag)?.map(|record| (record.digest, Some(name), None)));
-            }
+            let meant = meant_by(records, repository, tag)?;
+            left.extend(meant.into_iter().map(|(name, digest)| (digest, Some(name), None)));
         }
     }
 
