@@ -10,6 +10,7 @@ use crate::features::access::guard::ResolvedCaller;
 use crate::features::retention;
 use crate::features::scans::scan_queue;
 use crate::features::uses::knowledge::Silences;
+use crate::features::uses::resolver::TagResolver;
 use crate::records::uses::{self, CLUSTER_KEY, ClusterRecord, IMAGE_KEY};
 use crate::tables::{Records, Table, Transaction, exists, keys, load, scan_prefix, scan_prefix_decoded};
 use roadstead_protocol::access::unknown_names::is_account_name;
@@ -90,13 +91,14 @@ pub fn report(
         _ => return Err(Refusal::Outdated.into()),
     };
 
+    let mut resolver = TagResolver::new(report.put.len() + report.remove.len());
     for image in &report.remove {
         let key = uses::image_key(image, name);
         if exists(transaction, Table::Uses, &key)? {
             transaction.remove(Table::Uses, &key);
             transaction.remove(Table::Uses, &[uses::list_prefix(name), keys::used_image(image)].concat());
             cluster.images = cluster.images.saturating_sub(1);
-            retention::usage::record_end(transaction, entry, image)?;
+            retention::usage::record_end(transaction, entry, &mut resolver, image)?;
         }
     }
 
@@ -106,7 +108,7 @@ pub fn report(
             let listed = [uses::list_prefix(name), keys::used_image(&used.image)].concat();
             transaction.put(Table::Uses, &listed, Bytes::new());
             cluster.images += 1;
-            scan_queue::add_use(transaction, entry, &used.image)?;
+            scan_queue::add_use(transaction, entry, &mut resolver, &used.image)?;
         }
         transaction.save(Table::Uses, &key, used);
     }
@@ -140,12 +142,13 @@ pub fn forget(
 
     let prefix = uses::list_prefix(name);
     let listed = scan_prefix(transaction, Table::Uses, &prefix, FORGOTTEN_IMAGES)?;
+    let mut resolver = TagResolver::new(listed.len());
     for (listed, _) in &listed {
         let key = uses::key(IMAGE_KEY, &[&listed[prefix.len()..], name.as_bytes()]);
         if entry.level >= RELEASE_0_3_LEVEL
             && let Some(used) = load::<ImageUse>(transaction, Table::Uses, &key)?
         {
-            retention::usage::record_end(transaction, entry, &used.image)?;
+            retention::usage::record_end(transaction, entry, &mut resolver, &used.image)?;
         }
         transaction.remove(Table::Uses, listed);
         transaction.remove(Table::Uses, &key);

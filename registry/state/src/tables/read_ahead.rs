@@ -6,7 +6,7 @@ use bytes::Bytes;
 use super::{MemoryRecords, Records, RecordsError, Table, Visit, prefix_end, scan_prefix};
 
 /// How many records a range may have for each expected lookup.
-const RECORDS_PER_LOOKUP: usize = 4;
+pub const RECORDS_PER_LOOKUP: usize = 4;
 
 pub struct ReadAhead<'r> {
     base: &'r dyn Records,

@@ -51,7 +51,7 @@ fn finish_fill(lease: &CacheFillLease, segment: Segment) -> Command {
     mirror(MirrorCommand::FinishFill(FinishFill { lease: lease.clone(), segment }))
 }
 
-fn image_of(repository: &str, layer: &[u8]) -> PutManifest {
+pub(super) fn image_of(repository: &str, layer: &[u8]) -> PutManifest {
     manifest(repository, &layer[..layer.len().min(16)], &[(Digest::of(layer), layer.len())], &[], &[])
 }
 
@@ -90,7 +90,7 @@ impl World {
     }
 
     /// Fetches a manifest, under a tag unless that is empty.
-    fn fetch(&mut self, manifest: PutManifest, tag: &str) -> Digest {
+    pub(super) fn fetch(&mut self, manifest: PutManifest, tag: &str) -> Digest {
         let (digest, tag) = (manifest.digest, (!tag.is_empty()).then(|| self.asked(manifest.repository.as_str(), tag)));
         self.ok(mirror(MirrorCommand::PutManifest(Box::new(FetchedManifest { manifest, tag, is_restricted: false }))));
         digest

@@ -1,6 +1,8 @@
 //! What uses an image: pulls, and the lists of clusters.
 
+use super::mirrors::{define_as, image_of};
 use super::*;
+use crate::features::uses::resolver::TagResolver;
 use roadstead_protocol::uses::{
     ForgetImageUsage, GetImageUsage, ImageUse, ListClusters, ListUsedImages, PULL_RESOLUTION_MS, RecordPulls,
     ReportImageUsage, UsedImage, Uses,
@@ -72,6 +74,49 @@ fn a_named_tag_counts_whatever_host_it_was_named_with() {
     for (repository, digest) in [("docker.io/library/nginx", mirrored), ("library/nginx", moved)] {
         assert_eq!(workloads(&uses(&world, repository, Some(digest))), ["web/CronJob/check"], "{repository}");
     }
+}
+
+/// Has so many mirrors, each with the repositories `app-0` to `app-5` and `library/app-0`, and in each the tag `1`.
+fn with_mirrors(count: usize) -> World {
+    let mut world = world();
+    for mirror in (0..count).map(|number| format!("m{number}.io")) {
+        world.ok(define_as(&mirror, |_| {}));
+        for rest in (0..6).map(|number| format!("app-{number}")).chain(["library/app-0".to_owned()]) {
+            world.fetch(image_of(&format!("{mirror}/{rest}"), b"layer"), "1");
+        }
+    }
+    world
+}
+
+#[test]
+fn a_reported_tag_means_the_same_images_whether_or_not_the_mirrors_are_listed() {
+    let mut world = with_mirrors(2);
+    world.push_image("app-0", b"own", &["1"]);
+    for expected_images in [0, 1, 2, 1000] {
+        let mut resolver = TagResolver::new(expected_images);
+        let mut meant = |repository, text| {
+            let found = resolver.resolve(&world.records, &name(repository), &tag(text)).unwrap();
+            found.iter().map(|(name, _)| name.to_string()).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(meant("app-0", "1"), "app-0 m0.io/app-0 m0.io/library/app-0 m1.io/app-0 m1.io/library/app-0");
+        assert_eq!(meant("app-5", "1"), "m0.io/app-5 m1.io/app-5");
+        assert_eq!(meant("m1.io/app-0", "1"), "m1.io/app-0 m1.io/library/app-0");
+        assert_eq!([meant("app-5", "2"), meant("app-6", "1")], ["", ""]);
+    }
+}
+
+#[test]
+fn a_mirror_costs_a_report_one_seek_however_many_tags_it_has() {
+    let seeks = |mirrors| {
+        let world = with_mirrors(mirrors);
+        let records = Counting::new(&world.records);
+        let mut resolver = TagResolver::new(100);
+        for number in 0..100 {
+            resolver.resolve(&records, &name(&format!("team/app-{number}")), &tag("1")).unwrap();
+        }
+        records.seeks.get()
+    };
+    assert_eq!(seeks(20), seeks(0) + 20);
 }
 
 #[test]

@@ -7,7 +7,8 @@ use crate::entry::Entry;
 use crate::features;
 use crate::features::relatives::{self, MAX_RELATED_MANIFESTS};
 use crate::features::uses::knowledge::Silences;
-use crate::features::uses::names::{meant_by, names_without_host};
+use crate::features::uses::names::names_without_host;
+use crate::features::uses::resolver::TagResolver;
 use crate::features::{mirrors, subjects};
 use crate::records::listing::{MAX_SCANNED_RECORDS, parse_key_text};
 use crate::records::retention::RAN_KIND;
@@ -30,13 +31,18 @@ fn ran_key(digest: &Digest) -> Vec<u8> {
 }
 
 /// Records that a cluster no longer uses an image.
-pub fn record_end(transaction: &mut Transaction<'_>, entry: &Entry<'_>, image: &UsedImage) -> Result<(), RecordsError> {
+pub fn record_end(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    resolver: &mut TagResolver,
+    image: &UsedImage,
+) -> Result<(), RecordsError> {
     let mut digests = Vec::new();
     match image {
         _ if entry.level < RETENTION_LEVEL => {}
         UsedImage::Digest(digest) => digests.extend(manifests::is_stored(transaction, digest)?.then_some(*digest)),
         UsedImage::Tag { repository, tag } if entry.level >= RELEASE_0_3_LEVEL => {
-            digests.extend(meant_by(transaction, repository, tag)?.into_iter().map(|(_, digest)| digest));
+            digests.extend(resolver.resolve(transaction, repository, tag)?.into_iter().map(|(_, digest)| digest));
         }
         UsedImage::Tag { repository, tag } => {
             digests.extend(tags::get(transaction, repository, tag)?.map(|record| record.digest));

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use crate::features::places::MAX_RELATED;
-use crate::features::uses::names::meant_by;
+use crate::features::uses::resolver::TagResolver;
 use crate::records::{manifests, scans};
 use crate::tables::{Records, RecordsError, Table, exists, keys};
 use roadstead_protocol::scan::queries::{RunningImage, RunningPage};
@@ -13,13 +13,14 @@ use roadstead_types::digest::Digest;
 /// The platforms that a workload may run, without their counts.
 pub fn running_platforms(
     records: &dyn Records,
+    resolver: &mut TagResolver,
     image: &UsedImage,
 ) -> Result<BTreeMap<Digest, RunningImage>, RecordsError> {
     let mut left = Vec::new();
     match image {
         UsedImage::Digest(digest) => left.push((*digest, None, None)),
         UsedImage::Tag { repository, tag } => {
-            let meant = meant_by(records, repository, tag)?;
+            let meant = resolver.resolve(records, repository, tag)?;
             left.extend(meant.into_iter().map(|(name, digest)| (digest, Some(name), None)));
         }
     }

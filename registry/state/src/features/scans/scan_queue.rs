@@ -8,6 +8,7 @@ use bytes::Bytes;
 
 use crate::entry::Entry;
 use crate::features::scans::running;
+use crate::features::uses::resolver::TagResolver;
 use crate::features::{objects, places};
 use crate::records::manifests::{self, ManifestRecord};
 use crate::records::queue::{self, Item};
@@ -150,11 +151,16 @@ pub(super) fn prioritize(
 }
 
 /// Moves the platforms of an image forward that a cluster has begun to use.
-pub fn add_use(transaction: &mut Transaction<'_>, entry: &Entry<'_>, image: &UsedImage) -> Result<(), RecordsError> {
+pub fn add_use(
+    transaction: &mut Transaction<'_>,
+    entry: &Entry<'_>,
+    resolver: &mut TagResolver,
+    image: &UsedImage,
+) -> Result<(), RecordsError> {
     if !Summary::load(transaction)?.is_some_and(|summary| summary.has_pending()) {
         return Ok(());
     }
-    let used = running::running_platforms(transaction, image)?;
+    let used = running::running_platforms(transaction, resolver, image)?;
     prioritize(transaction, entry, &used.into_keys().collect::<Vec<_>>(), Priority::Running)
 }
 

@@ -2,4 +2,5 @@
 
 pub mod knowledge;
 pub mod names;
+pub mod resolver;
 pub mod workloads;

@@ -2,12 +2,10 @@
 
 use std::collections::BTreeSet;
 
-use crate::records::{mirrors, tags};
+use crate::records::mirrors;
 use crate::tables::{Records, RecordsError};
 use roadstead_protocol::feature_level::RELEASE_0_3_LEVEL;
 use roadstead_protocol::mirror::split_mirror;
-use roadstead_types::digest::Digest;
-use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 
 /// The names of a repository, by the rules of a feature level. A mirrored repository begins with the host that it mirrors or with the name
@@ -46,30 +44,4 @@ pub(super) fn names_in_mirror(
 
 fn names_in_groups(records: &dyn Records, name: &RepositoryName) -> Result<BTreeSet<RepositoryName>, RecordsError> {
     Ok(mirrors::definitions::renaming_routes(records)?.iter().filter_map(|route| route.client_name(name)).collect())
-}
-
-/// The repositories that a name in a report can mean and that have the tag, each with its image: the inverse of [`names_without_host`].
-pub fn meant_by(
-    records: &dyn Records,
-    reported: &RepositoryName,
-    tag: &Tag,
-) -> Result<Vec<(RepositoryName, Digest)>, RecordsError> {
-    let hosts = mirrors::definitions::names(records)?.into_iter().map(|host| format!("{host}/"));
-    let in_mirror = split_mirror(reported).map(|(mirror, short)| format!("{mirror}/library/{short}"));
-    let prefixes = mirrors::definitions::renaming_routes(records)?.into_iter().filter_map(|route| route.into);
-    let names = std::iter::once(String::new())
-        .chain(hosts)
-        .flat_map(|host| [format!("{host}{reported}"), format!("{host}library/{reported}")])
-        .chain(in_mirror)
-        .chain(prefixes.map(|prefix| format!("{prefix}/{reported}")));
-
-    let mut meant = Vec::new();
-    for name in names.filter_map(|name| name.parse().ok()) {
-        // Each mirror adds candidates, and few of them have the tag. So this cheaper test comes first.
-        let Some(record) = tags::get(records, &name, tag)? else { continue };
-        if names_without_host(records, &name, RELEASE_0_3_LEVEL)?.contains(reported) {
-            meant.push((name, record.digest));
-        }
-    }
-    Ok(meant)
 }

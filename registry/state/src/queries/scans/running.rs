@@ -6,6 +6,7 @@ use std::ops::ControlFlow;
 use crate::features::access::guard::{self, ResolvedCaller};
 use crate::features::places::{self, MAX_RELATED};
 use crate::features::scans::running;
+use crate::features::uses::resolver::TagResolver;
 use crate::queries::query::Query;
 use crate::records::listing::parse_key_text;
 use crate::records::manifests;
@@ -70,8 +71,9 @@ impl Query for ListRunning {
             Ok(ControlFlow::Continue(()))
         })?;
 
+        let mut resolver = TagResolver::new(images.len());
         for image in &images {
-            let platforms = running::running_platforms(records, image)?;
+            let platforms = running::running_platforms(records, &mut resolver, image)?;
             match image {
                 UsedImage::Digest(digest) => page.foreign_digests += u64::from(!manifests::is_stored(records, digest)?),
                 UsedImage::Tag { .. } => page.foreign_tags += u64::from(platforms.is_empty()),
