@@ -2,24 +2,15 @@
 
 use std::sync::Arc;
 
-use super::definition;
 use crate::api::{ApiContext, ApiResult, Handler};
-use crate::features::stored::stored_spec;
-use roadstead_api::gates::{self as api, Check, Gate, GateReport, ReportedTag, Signers};
+use roadstead_api::gates::{self as api, Check, Signers};
 use roadstead_core::admission::Subject;
-use roadstead_core::admission::evaluation::reasons_in_one_line;
 use roadstead_core::admission::rules::{CompiledGate, Rules};
 use roadstead_core::api_error::bad_request;
 use roadstead_protocol::access::policy::Verb;
-use roadstead_protocol::query::{ListRepositories, ListTags};
 use roadstead_types::digest::Digest;
 use roadstead_types::image_name::ImageName;
 use roadstead_types::reference::Reference;
-use roadstead_types::repository_name::RepositoryName;
-
-/// What one page of a report examines.
-const TAGS_PER_PAGE: usize = 200;
-const REPOSITORIES_PER_QUERY: usize = 1000;
 
 impl ApiContext<'_> {
     /// The digest of an image that its repository has, and the caller can pull.
@@ -75,75 +66,6 @@ pub(super) async fn check(context: ApiContext<'_>, request: &api::CheckImage, is
     // A mistyped target must not pass for a checked one.
     check.admitted = is_guarded && check.refusals().count() == 0;
     Ok(check)
-}
-
-impl Handler for api::ReportGate {
-    async fn handle(self, context: ApiContext<'_>, spec: Gate) -> ApiResult<GateReport> {
-        // One with a name may be stored already, and then stays in force with its flaws.
-        if self.name.is_none() {
-            definition::refuse_flaws(context, &spec).await?;
-        }
-
-        let stored = match &self.name {
-            Some(name) => stored_spec::<Gate>(context, name).await?,
-            None => None,
-        };
-        let spec = spec.inheriting(stored.as_ref().map(|(stored, _)| stored));
-
-        let gate = Arc::new(CompiledGate::new(self.name.unwrap_or_else(|| "trial".into()), spec).map_err(bad_request)?);
-        let rules = Rules::current(context.index).await?;
-
-        let mut report = GateReport::default();
-        let mut left = TAGS_PER_PAGE;
-        let (mut last, mut last_tag) = self
-            .last
-            .as_deref()
-            .and_then(|last| last.split_once(':'))
-            .map(|(a, b)| (a.to_owned(), b.to_owned()))
-            .unzip();
-        let mut names: Vec<RepositoryName> = last.iter().filter_map(|name| name.parse().ok()).collect();
-
-        loop {
-            for repository in names.iter().filter(|name| gate.scope.covers(name)) {
-                let is_pull = context.mirror_of(repository).await.is_some();
-                let query = ListTags { repository: repository.clone(), last: last_tag.take(), limit: left };
-                for tag in context.index.query(query).await?.into_iter().flat_map(|page| page.items) {
-                    let is_guarded = gate.scope.pulls || (!is_pull && gate.scope.guards(repository, &tag));
-                    let image = ImageName { repository: repository.clone(), tag: Some(tag.clone()), digest: None };
-                    // A tag may have been deleted after it was listed.
-                    if is_guarded
-                        && let Some(digest) = context.current(&image).await?
-                        && let subject =
-                            (Subject { is_pull, is_awaited: false, ..Subject::new(repository.clone(), digest) })
-                        && !context.admission().is_exempt(&subject, Some(&tag)).await?
-                    {
-                        let (_, results) = context.admission().evaluate(&rules, &[&gate], &subject).await?;
-                        match results.first().filter(|result| !result.reasons.is_empty()) {
-                            Some(result) => report.failed.push(ReportedTag {
-                                repository: repository.to_string(),
-                                tag: tag.to_string(),
-                                digest: digest.to_string(),
-                                reason: reasons_in_one_line(result),
-                            }),
-                            None => report.passed += 1,
-                        }
-                    }
-
-                    left -= 1;
-                    if left == 0 {
-                        return Ok(GateReport { next: Some(image.to_string()), ..report });
-                    }
-                }
-            }
-
-            last_tag = None;
-            names = context.index.query(ListRepositories { last, limit: REPOSITORIES_PER_QUERY }).await?.items;
-            last = names.last().map(ToString::to_string);
-            if last.is_none() {
-                return Ok(report);
-            }
-        }
-    }
 }
 
 impl Handler for api::GetSigners {

@@ -3,6 +3,7 @@
 mod api;
 pub(crate) mod definition;
 mod form;
+mod report;
 pub(crate) mod signers;
 pub(crate) mod web;
 
