@@ -114,6 +114,8 @@ struct Metadata {
 
 #[derive(Deserialize)]
 struct Component {
+    #[serde(default, rename = "bom-ref")]
+    reference: String,
     #[serde(rename = "type")]
     role: String,
     name: String,

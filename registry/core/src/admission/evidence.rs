@@ -14,6 +14,7 @@ use roadstead_protocol::gate::{Evidence, GetEvidence};
 use roadstead_protocol::scan::ScanCommand;
 use roadstead_protocol::scan::queries::PlatformScan;
 use roadstead_types::digest::Digest;
+use roadstead_types::finding::Finding;
 use roadstead_types::reference::Tag;
 use roadstead_types::repository_name::RepositoryName;
 
@@ -91,7 +92,9 @@ impl Admission<'_> {
             (facts.database, facts.platforms) = self.with_findings(platforms).await?;
         }
 
-        let found = facts.platforms.iter().map(|(scan, found)| (scan.digest, facts.repository, found.iter().flatten()));
+        let counts = |finding: &&Finding| gates.iter().any(|gate| gate.counts(finding));
+        let platforms = facts.platforms.iter();
+        let found = platforms.map(|(scan, all)| (scan.digest, facts.repository, all.iter().flatten().filter(counts)));
         let exceptions = rules.exceptions.needs(facts.now, found).read(self).await?;
         let results = signed.map(|(gate, signed)| evaluate(gate, &facts, signed, &exceptions));
         let results = gates.iter().zip(results).map(|(gate, result)| signatures::with_remedy(result, gate, subject));

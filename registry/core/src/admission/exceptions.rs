@@ -18,7 +18,7 @@ use roadstead_types::finding::Finding;
 pub struct Exceptions {
     table: Arc<Table>,
     /// By the digest of a platform, and the name and the version of a package.
-    lineages: HashMap<(Digest, String, String), Lineage>,
+    lineages: HashMap<(Digest, String, String), Arc<Lineage>>,
 }
 
 #[derive(Clone, Debug, Default)]
@@ -94,6 +94,7 @@ impl Exceptions {
         digests
             .iter()
             .find_map(|digest| self.lineages.get(&(*digest, finding.package.clone(), finding.version.clone())))
+            .map(Arc::as_ref)
     }
 }
 

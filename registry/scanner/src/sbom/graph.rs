@@ -9,23 +9,12 @@ use serde::Deserialize;
 
 use super::{Component, SbomError, decompress};
 
-/// What a node takes in memory besides its texts, with its entry in the map.
-const NODE_OVERHEAD_BYTES: usize = 200;
-
 #[derive(Deserialize)]
 struct Document {
     #[serde(default)]
-    components: Vec<Referenced>,
+    components: Vec<Component>,
     #[serde(default)]
     dependencies: Vec<Dependency>,
-}
-
-#[derive(Deserialize)]
-struct Referenced {
-    #[serde(default, rename = "bom-ref")]
-    reference: String,
-    #[serde(flatten)]
-    component: Component,
 }
 
 #[derive(Deserialize)]
@@ -59,8 +48,8 @@ impl Graph {
 
         // A reference that is not unique names nothing.
         let mut positions = HashMap::<&str, Option<usize>>::new();
-        for (position, Referenced { reference, component }) in components.iter().enumerate() {
-            positions.entry(reference).and_modify(|known| *known = None).or_insert(Some(position));
+        for (position, component) in components.iter().enumerate() {
+            positions.entry(&component.reference).and_modify(|known| *known = None).or_insert(Some(position));
             graph.copies.entry((component.full_name(), component.version.clone())).or_default().push(position);
             // A package of the operating system needs others, and does not contain them.
             let is_top = matches!(component.purl_type(), Some("deb" | "rpm" | "apk"));
@@ -82,12 +71,6 @@ impl Graph {
         }
 
         Ok(graph)
-    }
-
-    /// About how much memory it takes.
-    pub fn bytes(&self) -> usize {
-        let nodes = self.nodes.iter().map(|node| NODE_OVERHEAD_BYTES + node.purl.len() + size_of_val(&*node.parents));
-        nodes.chain(self.copies.keys().map(|(name, version)| name.len() + version.len())).sum()
     }
 
     /// Returns the number of copies of a package, and a smaller graph: first these copies, then what contains them.

@@ -16,6 +16,13 @@ use roadstead_types::message::Message;
 use roadstead_types::time::rfc3339;
 
 impl CompiledGate {
+    /// Whether it objects to a finding that no exception covers.
+    pub fn counts(&self, finding: &Finding) -> bool {
+        self.spec.vulnerabilities.as_ref().is_some_and(|rule| {
+            finding.severity >= rule.severity && (finding.fixed.is_some() || !rule.counts_only_fixable())
+        })
+    }
+
     /// Whether it admits images without packages only because that was the default when it was stored.
     pub fn is_lenient(&self) -> bool {
         let rule = self.spec.vulnerabilities.as_ref().filter(|_| self.has_lenient_default);
@@ -85,10 +92,7 @@ impl Objections {
 
             let digests = [facts.digests.as_slice(), &[scan.digest]].concat();
             let scope = ExceptionScope { repository: facts.repository, digests: &digests, now: facts.now };
-            for finding in findings
-                .iter()
-                .filter(|it| it.severity >= rule.severity && (it.fixed.is_some() || !rule.counts_only_fixable()))
-            {
+            for finding in findings.iter().filter(|finding| gate.counts(finding)) {
                 if let Some(name) = exceptions.of_finding(finding, scope) {
                     self.exceptions.insert(name.to_owned());
                     continue;

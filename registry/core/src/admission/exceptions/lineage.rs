@@ -6,18 +6,30 @@ use super::CompiledException;
 use roadstead_scanner::sbom::graph::{Graph, Node};
 use roadstead_signatures::vex::Purl;
 
-#[derive(Clone, Debug)]
+/// What a node takes in memory besides its texts and its parents.
+const NODE_OVERHEAD_BYTES: usize = 800;
+
+#[derive(Debug)]
 pub struct Lineage {
     /// So many of the first nodes are the package itself.
     copies: usize,
     nodes: Vec<Node<Option<Purl>>>,
+    bytes: usize,
 }
 
 impl Lineage {
     pub fn of(graph: &Graph, package: &str, version: &str) -> Self {
         let (copies, nodes) = graph.lineage(package, version);
+        let of_node = |node: &Node| NODE_OVERHEAD_BYTES + node.purl.len() + size_of_val(&*node.parents);
+        let bytes = package.len() + version.len() + nodes.iter().map(of_node).sum::<usize>();
+
         let parse = |Node { purl, parents, is_top }: Node| Node { purl: purl.parse().ok(), parents, is_top };
-        Self { copies, nodes: nodes.into_iter().map(parse).collect() }
+        Self { copies, nodes: nodes.into_iter().map(parse).collect(), bytes }
+    }
+
+    /// About how much memory it takes, with the name and the version of its package.
+    pub const fn bytes(&self) -> usize {
+        self.bytes
     }
 
     /// One of the exceptions, if they cover all copies together.

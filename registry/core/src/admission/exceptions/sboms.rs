@@ -13,7 +13,7 @@ use crate::admission::inventory::read_segments;
 use crate::admission::{Admission, unavailable};
 use roadstead_index::IndexError;
 use roadstead_memory_cache::Cache;
-use roadstead_protocol::scan::queries::GetSbom;
+use roadstead_protocol::scan::queries::{GetSbom, StoredSbom};
 use roadstead_scanner::sbom::graph::Graph;
 use roadstead_types::digest::Digest;
 use roadstead_types::finding::Finding;
@@ -21,14 +21,18 @@ use roadstead_types::repository_name::RepositoryName;
 use roadstead_types::time::Time;
 
 const CACHE_BYTES: u64 = 64 << 20;
+const ENTRY_OVERHEAD_BYTES: usize = 500;
 const CONCURRENT_READS: usize = 4;
 const READ_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// The name and the version of a package.
+type Package = (String, String);
 /// The ID of the cluster, the digest of a platform, and the time of its scan.
 type ScanKey = (String, Digest, u64);
 
-static GRAPHS: LazyLock<Cache<ScanKey, Arc<Graph>>> = LazyLock::new(|| {
-    let weigh = |graph: &Arc<Graph>| graph.bytes();
+/// Exceptions are about few packages of an image. So this has room for far more images than a cache of whole SBOMs would.
+static LINEAGES: LazyLock<Cache<(ScanKey, Package), Arc<Lineage>>> = LazyLock::new(|| {
+    let weigh = |lineage: &Arc<Lineage>| ENTRY_OVERHEAD_BYTES + lineage.bytes();
     Cache::builder()
         .max_capacity(roadstead_config::memory::budget(CACHE_BYTES))
         .weigher(weigh)
@@ -41,7 +45,7 @@ static GRAPHS: LazyLock<Cache<ScanKey, Arc<Graph>>> = LazyLock::new(|| {
 #[must_use]
 pub struct Needs {
     exceptions: Exceptions,
-    packages: BTreeMap<Digest, BTreeSet<(String, String)>>,
+    packages: BTreeMap<Digest, BTreeSet<Package>>,
 }
 
 impl Exceptions {
@@ -97,36 +101,45 @@ impl Needs {
 async fn lineages(
     admission: Admission<'_>,
     digest: Digest,
-    packages: BTreeSet<(String, String)>,
-) -> Result<Vec<((Digest, String, String), Lineage)>, IndexError> {
+    packages: BTreeSet<Package>,
+) -> Result<Vec<((Digest, String, String), Arc<Lineage>)>, IndexError> {
     let Some(stored) = admission.index.query(GetSbom { digest }).await? else { return Ok(Vec::new()) };
+    let scan = (admission.index.cluster().id.clone(), digest, stored.time.0);
 
-    let key = (admission.index.cluster().id.clone(), digest, stored.time.0);
-    let graph = if let Some(graph) = GRAPHS.get(&key) {
-        graph
-    } else {
-        let failed = |advice: &str| unavailable(format!("could not read an SBOM that an exception needs; {advice}"));
-        let damaged = || failed("it is damaged, so run `roadstead scan IMAGE`");
-        let gzip = match tokio::time::timeout(READ_TIMEOUT, read_segments(admission.store, vec![stored.sbom])).await {
-            Ok(Ok(gzip)) => gzip,
-            Ok(Err(error)) if error.damaged().is_some() => {
-                tracing::warn!(%digest, %error, "the SBOM of an image is lost or damaged; scan it again");
-                return Err(damaged());
-            }
-            _ => return Err(failed("try again")),
+    let mut graph = None;
+    let mut found = Vec::new();
+    for (name, version) in packages {
+        let key = (scan.clone(), (name.clone(), version.clone()));
+        let lineage = if let Some(lineage) = LINEAGES.get(&key) {
+            lineage
+        } else {
+            let graph = match &mut graph {
+                Some(graph) => graph,
+                unread => unread.insert(read_graph(admission, digest, &stored).await?),
+            };
+            let lineage = Arc::new(Lineage::of(graph, &name, &version));
+            LINEAGES.insert(key, Arc::clone(&lineage));
+            lineage
         };
+        found.push(((digest, name, version), lineage));
+    }
+    Ok(found)
+}
 
-        let parsed = tokio::task::spawn_blocking(move || Graph::parse(&gzip))
-            .await
-            .map_err(|error| unavailable(error.to_string()))?;
-        let graph = Arc::new(parsed.map_err(|_| damaged())?);
-        GRAPHS.insert(key, Arc::clone(&graph));
-        graph
+async fn read_graph(admission: Admission<'_>, digest: Digest, stored: &StoredSbom) -> Result<Graph, IndexError> {
+    let failed = |advice: &str| unavailable(format!("could not read an SBOM that an exception needs; {advice}"));
+    let damaged = || failed("it is damaged, so run `roadstead scan IMAGE`");
+
+    let read = read_segments(admission.store, vec![stored.sbom.clone()]);
+    let gzip = match tokio::time::timeout(READ_TIMEOUT, read).await {
+        Ok(Ok(gzip)) => gzip,
+        Ok(Err(error)) if error.damaged().is_some() => {
+            tracing::warn!(%digest, %error, "the SBOM of an image is lost or damaged; scan it again");
+            return Err(damaged());
+        }
+        _ => return Err(failed("try again")),
     };
 
-    let of_package = |(name, version): (String, String)| {
-        let lineage = Lineage::of(&graph, &name, &version);
-        ((digest, name, version), lineage)
-    };
-    Ok(packages.into_iter().map(of_package).collect())
+    let parsed = tokio::task::spawn_blocking(move || Graph::parse(&gzip)).await;
+    parsed.map_err(|error| unavailable(error.to_string()))?.map_err(|_| damaged())
 }

@@ -104,7 +104,7 @@ fn exceptions_with_package_urls_must_cover_each_copy_of_a_package_on_each_way_to
     ] {
         let (mut exceptions, found) = (exceptions(all), finding("CVE-1"));
         assert!(!is_covered(&exceptions, &found), "nothing is covered without the SBOM");
-        let lineage = Lineage::of(&graph(edges), &found.package, &found.version);
+        let lineage = Arc::new(Lineage::of(&graph(edges), &found.package, &found.version));
         exceptions.lineages.insert((Digest::of(b"platform"), found.package.clone(), found.version.clone()), lineage);
         assert_eq!(is_covered(&exceptions, &found), expected, "{all:?} for {edges:?}");
     }

@@ -125,4 +125,6 @@ async fn an_sbom_that_cannot_be_read_is_an_error_and_is_read_only_for_an_excepti
     assert_has(&check().await.expect(503).json().to_string(), &["could not read an SBOM"]);
     set_down(false);
     assert_eq!(check().await.expect(200).json()["admitted"], true);
+    set_down(true);
+    assert_eq!(check().await.expect(200).json()["admitted"], true, "what was read is remembered");
 }
