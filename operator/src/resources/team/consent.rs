@@ -36,9 +36,10 @@ pub fn changes(operator: &Operator, teams: Store<Watched<RegistryTeam>>) -> impl
     let mut consents = Consents::default();
     events.flatten().flat_map(move |event| {
         let changed = match event {
-            // What has changed before the watch is unknown.
-            Ok(Event::InitDone) => teams.state().iter().map(|team| ObjectRef::from_obj(&**team)).collect(),
-            Ok(event) => consents.observe(&event),
+            Ok(event) => match consents.observe(&event) {
+                Concerned::All => teams.state().iter().map(|team| ObjectRef::from_obj(&**team)).collect(),
+                Concerned::Teams(teams) => teams,
+            },
             // A team that has namespaces lists them too, and says in its status why it cannot.
             Err(watcher::Error::InitialListFailed(_)) => Vec::new(),
             Err(error) => {
@@ -50,34 +51,38 @@ pub fn changes(operator: &Operator, teams: Store<Watched<RegistryTeam>>) -> impl
     })
 }
 
+/// The teams that an event concerns.
+enum Concerned {
+    All,
+    Teams(Vec<TeamRef>),
+}
+
 /// For each namespace that consents to teams, their namespaces and names. The event of a removed label no longer has them.
 #[derive(Default)]
 struct Consents(BTreeMap<String, BTreeSet<(String, String)>>);
 
 impl Consents {
     /// Returns the teams to which a changed namespace consents, or did before. Any of its labels can matter to their selectors.
-    fn observe(&mut self, event: &Event<Watched<Namespace>>) -> Vec<TeamRef> {
-        let (before, after) = match event {
-            Event::Apply(namespace) => (self.record(namespace), consents_of(namespace)),
-            Event::Delete(namespace) => (self.0.remove(&namespace.name_any()).unwrap_or_default(), BTreeSet::new()),
-            Event::InitApply(namespace) => {
-                self.record(namespace);
-                return Vec::new();
-            }
-            Event::Init => {
-                self.0.clear();
-                return Vec::new();
-            }
-            Event::InitDone => return Vec::new(),
-        };
-        before.union(&after).map(|(namespace, name)| ObjectRef::new(name).within(namespace)).collect()
+    fn observe(&mut self, event: &Event<Watched<Namespace>>) -> Concerned {
+        match event {
+            Event::Init => self.0.clear(),
+            Event::InitApply(namespace) => drop(self.replace(namespace, consents_of(namespace))),
+            // What has changed before the watch is unknown.
+            Event::InitDone => return Concerned::All,
+            Event::Apply(namespace) => return self.replace(namespace, consents_of(namespace)),
+            Event::Delete(namespace) => return self.replace(namespace, BTreeSet::new()),
+        }
+        Concerned::Teams(Vec::new())
     }
 
-    /// Returns what was recorded before.
-    fn record(&mut self, namespace: &Watched<Namespace>) -> BTreeSet<(String, String)> {
-        let consents = consents_of(namespace);
-        let name = namespace.name_any();
-        if consents.is_empty() { self.0.remove(&name) } else { self.0.insert(name, consents) }.unwrap_or_default()
+    fn replace(&mut self, namespace: &Watched<Namespace>, consents: BTreeSet<(String, String)>) -> Concerned {
+        let before = self.0.remove(&namespace.name_any()).unwrap_or_default();
+        let teams = before.union(&consents).map(|(namespace, name)| ObjectRef::new(name).within(namespace)).collect();
+
+        if !consents.is_empty() {
+            self.0.insert(namespace.name_any(), consents);
+        }
+        Concerned::Teams(teams)
     }
 }
 
@@ -103,11 +108,15 @@ mod tests {
         let mut consents = Consents::default();
         let mut teams = |event| {
             let name = |team: TeamRef| format!("{}/{}", team.namespace.unwrap_or_default(), team.name);
-            consents.observe(&event).into_iter().map(name).collect::<Vec<_>>().join(" ")
+            match consents.observe(&event) {
+                Concerned::All => "all".to_owned(),
+                Concerned::Teams(teams) => teams.into_iter().map(name).collect::<Vec<_>>().join(" "),
+            }
         };
         let of = |team| namespace(&[("team.roadstead.dev/images", team), ("tier", "test")]);
 
         assert_eq!(teams(Event::InitApply(of("a"))), "");
+        assert_eq!(teams(Event::InitDone), "all");
         assert_eq!(teams(Event::Apply(of("b"))), "images/a images/b");
         assert_eq!(teams(Event::Apply(of("b"))), "images/b");
         assert_eq!(teams(Event::Apply(namespace(&[("tier", "test")]))), "images/b");
