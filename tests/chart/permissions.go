@@ -164,7 +164,7 @@ var permissionRules = []rule{
 					found = permissions(bound(objects, binding))
 				}
 			}
-			expected := []string{"/nodes list", "/persistentvolumes get", "storage.k8s.io/storageclasses get", "networking.k8s.io/ingressclasses list", "/namespaces get", "/namespaces list"}
+			expected := []string{"/nodes list", "/persistentvolumes get", "storage.k8s.io/storageclasses get", "networking.k8s.io/ingressclasses list", "/namespaces get", "/namespaces list", "/namespaces watch"}
 			if set == "bare" {
 				expected = nil
 			}
