@@ -56,7 +56,7 @@ push_random() {
 }
 
 # Pushes the image or database that a script of tests/scanning writes: push_generated IMAGE SCRIPT ARGUMENT…
-scanning=$(cd "$(dirname "$0")/../scanning" && pwd)
+scanning=$(cd "$(dirname "$0")" && pwd)/../scanning
 push_generated() {
     rm -rf "$work/layout"
     python3 "$scanning/$2" "${@:3:$#-3}" "$work/layout" "${@: -1}" >/dev/null && crane push "$work/layout" "$1" >/dev/null 2>&1
