@@ -69,9 +69,9 @@ const SECTIONS: [Section; 4] = [
 
 const HEAD: &str = "# Benchmarks
 
-These figures come from one run of `make bench`, which writes this page. [Deltas between sites](benchmarks-of-deltas.md) have a page of their own. Each product has two registry processes on one bucket, and serves TLS. Roadstead also has three index nodes, and checks a robot's token on each request; the others check none. Settings are the defaults, except that logs are off and no product redirects clients to the bucket.
+These figures come from one run of `make bench`, which writes this page. [Deltas between sites](benchmarks-of-deltas.md) have a page of their own. Each product has two registry processes on one bucket, and serves TLS. Roadstead also has three index nodes, and checks a robot's token on each request; the others check none. Settings are the defaults, except that logs are off, no product redirects clients to the bucket, and zot neither deduplicates nor collects garbage.
 
-The bucket is a model of a hosted one. A request waits 30 ms, and then moves 90 MB/s down or 45 MB/s up. Any number of requests run at once. Clients, processes and bucket share one machine, and the clients compare every byte.
+The bucket is a model of a hosted one. A request waits 30 ms, and then moves 90 MB/s down or 45 MB/s up. Any number of requests run at once. Clients, processes and bucket share one machine, and the clients compare every byte. So whatever does not wait for the bucket is limited by the CPUs of that machine.
 ";
 
 const TAIL: &str = "## Repeat it
