@@ -79,7 +79,7 @@ spec:
           image: roadstead.test/s3:1
           imagePullPolicy: Never
           command: [versitygw, --port, ":7070", --health, /healthz, posix, --sidecar, /data/meta, /data/buckets]
-          # A container without a request gets the smallest share of a busy CPU, and then pushes time out.
+          # A container without a CPU request gets the smallest share of a busy CPU, and then pushes time out.
           resources: {requests: {cpu: 100m}}
           envFrom:
             - secretRef: {name: credentials}
