@@ -6,6 +6,7 @@ use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
 
 use crate::crd::Registry;
+use crate::crd::registry::RegistrySpec;
 
 /// What a Registry wants, and what it holds.
 #[derive(Clone, Debug)]
@@ -57,6 +58,19 @@ impl Claimant {
     fn rank(&self, host: &String) -> (bool, bool, Option<Timestamp>, &str) {
         (!self.held.contains(host), !self.has_proxy, self.created, &self.title)
     }
+}
+
+/// The host names that a Registry wants, and that no other one has.
+pub fn own_hosts(spec: &RegistrySpec, taken: &[TakenHost]) -> Vec<String> {
+    let mut hosts = spec.exposed_hosts();
+    hosts.retain(|host| taken.iter().all(|taken| taken.host != *host));
+    hosts
+}
+
+/// The host names for the certificate of a Registry. An ingress controller may show the certificate of any Ingress that has the name which a
+/// client asks for: "Certificate selection" in <https://doc.traefik.io/traefik/reference/routing-configuration/http/tls/tls-certificates/>.
+pub fn certified_hosts(spec: &RegistrySpec, taken: &[TakenHost]) -> Vec<String> {
+    if spec.exposure.ingress.is_some() { own_hosts(spec, taken) } else { spec.exposed_hosts() }
 }
 
 #[cfg(test)]

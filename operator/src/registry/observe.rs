@@ -31,6 +31,7 @@ use crate::kubernetes::object::{KINDS, Kind, to_json};
 use crate::kubernetes::pod_state::unschedulable;
 use crate::kubernetes::requests::{ReadError, list, list_selected, secret};
 use crate::nodes::objects::ReportResult;
+use crate::registry::hostnames::TakenHost;
 
 /// The limits for requests to pods: how many run in parallel, and the time for one and for all. The state of the other
 /// pods stays unknown until the next reconciliation.
@@ -70,6 +71,8 @@ pub struct Observed {
     pub reports: Vec<(String, ReportResult)>,
     /// The agents that do not have the mirrors or the peers of the spec yet.
     pub outdated_agents: usize,
+    /// The host names of the spec that other Registries have.
+    pub taken_hosts: Vec<TakenHost>,
     /// When the objects were read.
     pub at: Timestamp,
     /// The newest warning about each object that is not ready, by kind and name.

@@ -18,15 +18,18 @@ use std::sync::Arc;
 
 use k8s_openapi::jiff::Timestamp;
 use kube::ResourceExt;
+use kube::core::DeserializeGuard;
 use kube::runtime::controller::Action;
 use roadstead_protocol::rpc::dial::Dialer;
 
 use super::controller::{Reconciler, Watched};
+use super::hostnames::{Claimant, TakenHost};
 use super::observe::index_nodes::{self, NodeStatuses};
 use super::observe::{self, Observed};
 use super::plan::versions;
 use crate::crd::Registry;
 use crate::kubernetes::names::Names;
+use crate::kubernetes::requests::{api, list_summaries, scopes};
 use crate::nodes::objects;
 use crate::runtime::operator::ControllerError;
 use desired::Desired;
@@ -96,7 +99,25 @@ impl Reconciler {
         let upstreams = registry.spec.nodes.as_ref().map_or(&[][..], |nodes| &nodes.mirrors);
         let peers = registry.spec.nodes.as_ref().and_then(|nodes| nodes.peers);
         let outdated_agents = objects::count_outdated(&agents, upstreams, peers);
-        Ok(Observed { reports: objects::reports(agents), outdated_agents, ..observed })
+        let taken_hosts = self.taken_hosts(registry).await.map_err(ControllerError::Hostnames)?;
+        Ok(Observed { reports: objects::reports(agents), outdated_agents, taken_hosts, ..observed })
+    }
+
+    /// The host names of a Registry that others have. The API server is only asked while the Registry lacks one.
+    async fn taken_hosts(&self, registry: &Registry) -> kube::Result<Vec<TakenHost>> {
+        let own = Claimant::of(registry);
+        if own.holds_all() {
+            return Ok(Vec::new());
+        }
+
+        let claimant = |DeserializeGuard(parsed): DeserializeGuard<Registry>| {
+            parsed.ok().filter(|other| other.metadata.deletion_timestamp.is_none()).as_ref().map(Claimant::of)
+        };
+        let mut all = Vec::new();
+        for namespace in scopes(&self.settings.watched) {
+            all.extend(list_summaries(&api(&self.operator.client, namespace.as_ref()), claimant).await?);
+        }
+        Ok(own.taken_by(&all))
     }
 }
 

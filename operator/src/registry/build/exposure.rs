@@ -5,17 +5,17 @@ use serde_json::{Value, json};
 use super::backend::Backend;
 use super::observed_state::{Timeouts, WITHOUT_TIMEOUTS_ANNOTATION};
 use super::{BuildContext, PlanDecisions, ingress, route};
+use crate::registry::hostnames::{certified_hosts, own_hosts};
 
 pub(super) fn build(context: &BuildContext<'_>, decisions: &PlanDecisions) -> Vec<Value> {
     let spec = &context.registry.spec;
     let name = context.names.registry();
     // A proxy that gets one host name from two registries sends the clients of one to the other.
-    let mut hosts = spec.exposed_hosts();
-    hosts.retain(|host| !decisions.taken_hosts.contains(host));
+    let hosts = own_hosts(spec, &decisions.taken_hosts);
 
     let mut objects = Vec::new();
     objects.extend(ingress::build(context, &hosts));
-    objects.extend(ingress::traefik_transport(context, decisions.clients_trust.is_some()));
+    objects.extend(ingress::traefik_transport(context, &hosts, decisions.clients_trust.is_some()));
     objects.extend(route::build(context, &hosts, decisions.clients_trust.as_deref()));
 
     if let Some(gateway) = spec.exposure.gateway.as_ref().filter(|_| !hosts.is_empty()) {
@@ -54,10 +54,13 @@ pub(super) fn build(context: &BuildContext<'_>, decisions: &PlanDecisions) -> Ve
     }
 
     if let Some(cert_manager) = &spec.tls.cert_manager {
+        // A Certificate needs a name. A Registry without one of its own has no Ingress.
+        let dns_names =
+            if hosts.is_empty() { spec.exposed_hosts() } else { certified_hosts(spec, &decisions.taken_hosts) };
         let body = json!({
             "spec": {
                 "secretName": context.names.tls(),
-                "dnsNames": spec.exposed_hosts(),
+                "dnsNames": dns_names,
                 "issuerRef": cert_manager.issuer_ref,
                 // macOS rejects server certificates without this usage (support.apple.com/103769), and issuers of
                 // private CAs only add requested usages.

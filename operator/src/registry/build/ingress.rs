@@ -104,11 +104,11 @@ fn annotations(context: &BuildContext<'_>, ingress: &Ingress) -> BTreeMap<String
 
 /// Builds what tells Traefik the name and the CA of the pods. Without it, Traefik expects a public certificate for the IP address of a pod:
 /// <https://doc.traefik.io/traefik/reference/routing-configuration/kubernetes/crd/http/serverstransport/>.
-pub(super) fn traefik_transport(context: &BuildContext<'_>, has_private_ca: bool) -> Option<Value> {
+pub(super) fn traefik_transport(context: &BuildContext<'_>, hosts: &[String], has_private_ca: bool) -> Option<Value> {
     if !context.registry.spec.exposure.needs_traefik_transport() {
         return None;
     }
-    let mut spec = json!({ "serverName": context.registry.spec.hostname });
+    let mut spec = json!({ "serverName": hosts.first().unwrap_or(&context.registry.spec.hostname) });
     if has_private_ca {
         // Traefik reads the key `ca.crt`. The newer field `rootCAs` is unknown before Traefik 3.4.
         spec["rootCAsSecrets"] = json!([context.names.tls_of(context.registry)]);

@@ -44,6 +44,7 @@ use crate::crd::index::Volume;
 use crate::crd::{API_VERSION, Registry};
 use crate::kubernetes::names::{Component, Names};
 use crate::kubernetes::object::{Kind, Object};
+use crate::registry::hostnames::TakenHost;
 use crate::registry::secret_refs::CredentialChecksums;
 
 /// The configuration of the operator.
@@ -139,7 +140,7 @@ pub struct PlanDecisions {
     /// even if the Registry still has a `bootstrap`.
     pub restores: bool,
     /// The host names that other Registries hold.
-    pub taken_hosts: Vec<String>,
+    pub taken_hosts: Vec<TakenHost>,
 }
 
 /// Builds all objects of a registry except its Secrets.

@@ -18,6 +18,7 @@ use std::net::IpAddr;
 
 use crate::crd::Registry;
 use crate::kubernetes::names::{Component, MAX_INDEX_NODES, Names};
+use crate::registry::hostnames::{TakenHost, certified_hosts};
 
 /// A certificate to issue.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -70,12 +71,16 @@ pub fn peer_certificates(registry: &Registry) -> Vec<CertificateSecret> {
 /// The certificate that clients see, if the operator issues it. It is valid for the host name, the names of the
 /// Service, and the IP address of the Service: Kubernetes nodes connect to that address, since they cannot resolve the
 /// cluster's names. It is also valid for localhost, where `kubectl port-forward` listens.
-pub fn client_certificate(registry: &Registry, service: Option<IpAddr>) -> Option<CertificateSecret> {
+pub fn client_certificate(
+    registry: &Registry,
+    service: Option<IpAddr>,
+    taken: &[TakenHost],
+) -> Option<CertificateSecret> {
     if !registry.spec.issues_certificate() {
         return None;
     }
     let names = Names::of(registry);
-    let mut hosts = registry.spec.exposed_hosts();
+    let mut hosts = certified_hosts(&registry.spec, taken);
     hosts.extend(names.service_hosts());
     hosts.push("localhost".into());
     hosts.dedup();

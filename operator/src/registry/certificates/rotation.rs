@@ -79,7 +79,7 @@ pub fn rotate(registry: &Registry, observed: &Observed, service: Option<IpAddr>,
     let identity = authority.and_then(|authority| own_identity(&authority, now));
     certificates.identity = certificates.record_error(identity).map(Arc::new);
 
-    if let Some(wanted) = client_certificate(registry, service) {
+    if let Some(wanted) = client_certificate(registry, service, &observed.taken_hosts) {
         let authority =
             rotate_ca(&mut certificates, registry, observed, &names.clients_ca(), "roadstead", &[wanted], now);
         if let Some(authority) = certificates.record_error(authority) {

@@ -330,7 +330,7 @@ fn peers_can_connect_during_every_step_of_a_rotation() {
 fn the_client_certificate_is_valid_for_every_name_of_the_registry() {
     let at = now();
     let [authority, ..] = stages(at);
-    let wanted = client_certificate(&registry(&json!({})), Some("10.96.0.7".parse().unwrap())).unwrap();
+    let wanted = client_certificate(&registry(&json!({})), Some("10.96.0.7".parse().unwrap()), &[]).unwrap();
     assert!(wanted.is_web);
     let leaf = leaf_of(&authority, &wanted.leaves[0], at);
     for host in ["r.example.com", "r.ns.svc", "r.ns", "r", "r.ns.svc.cluster.local", "10.96.0.7"] {
@@ -340,8 +340,19 @@ fn the_client_certificate_is_valid_for_every_name_of_the_registry() {
     assert_eq!(wanted.leaves[0].role, None, "it is not a peer certificate");
     let other_issuers = [json!({ "secretName": "s" }), json!({ "certManager": { "issuerRef": { "name": "i" } } })];
     for tls in other_issuers {
-        assert_eq!(client_certificate(&registry(&json!({ "tls": tls })), None), None);
+        assert_eq!(client_certificate(&registry(&json!({ "tls": tls })), None, &[]), None);
     }
+}
+
+#[test]
+fn no_ingress_gets_a_certificate_for_a_host_name_that_another_registry_holds() {
+    let taken = [TakenHost { host: "r.example.com".into(), holder: "other/r".into() }];
+    let has_the_name = |spec| {
+        let wanted = client_certificate(&registry(&spec), None, &taken).unwrap();
+        wanted.leaves[0].hosts.contains(&taken[0].host)
+    };
+    assert!(!has_the_name(json!({ "exposure": { "ingress": {} } })));
+    assert!(has_the_name(json!({})), "clients that reach the Service itself still verify the name");
 }
 
 #[test]
@@ -349,7 +360,7 @@ fn long_host_names_are_supported() {
     let at = now();
     let long = format!("{}.example.com", ["a"; 60].join("."));
     let [authority, ..] = stages(at);
-    let wanted = client_certificate(&registry(&json!({ "hostname": long })), None).unwrap();
+    let wanted = client_certificate(&registry(&json!({ "hostname": long })), None, &[]).unwrap();
     assert_eq!(
         verify(&leaf_of(&authority, &wanted.leaves[0], at), &authority.trusted_certificates(), &long, at),
         Ok(())
@@ -383,11 +394,11 @@ fn certificates_are_only_reissued_when_something_changes() {
     let [stable, trusting, issuing, _] = stages(at);
     let registry = registry(&json!({}));
     let wanted = |host: &str| {
-        let mut wanted = client_certificate(&registry, None).unwrap();
+        let mut wanted = client_certificate(&registry, None, &[]).unwrap();
         wanted.leaves[0].hosts[0] = host.into();
         wanted
     };
-    let with_address = || client_certificate(&registry, Some("10.96.0.7".parse().unwrap())).unwrap();
+    let with_address = || client_certificate(&registry, Some("10.96.0.7".parse().unwrap()), &[]).unwrap();
     let leaves = |wanted: &CertificateSecret, authority: &CertificateAuthority, live: Option<&Secret>, at: i64| {
         secrets::certificate_secret(&registry, wanted, authority, live, at).unwrap()
     };

@@ -1,19 +1,17 @@
-//! Determines what holds a Registry back: its own age, and other Registries, with which it shares host names, Kubernetes nodes and the
-//! rollout of a release.
+//! Determines what holds a Registry back: its own age, and other Registries, with which it shares Kubernetes nodes and the rollout of a
+//! release.
 
 use k8s_openapi::api::core::v1::Pod;
-use kube::core::DeserializeGuard;
 use kube::{Api, ResourceExt};
 
 use super::validated::Validated;
 use crate::crd::Registry;
 use crate::kubernetes::names::Names;
 use crate::kubernetes::pod_state::is_ready;
-use crate::kubernetes::requests::{api, list_summaries, scopes};
 use crate::nodes::{NodeMirror, objects};
 use crate::registry::build::OperatorConfig;
 use crate::registry::controller::{Reconciler, Watched};
-use crate::registry::hostnames::{Claimant, TakenHost};
+use crate::registry::hostnames::TakenHost;
 use crate::registry::observe::Observed;
 use crate::registry::plan::hold::{Hold, Versions, hold};
 use crate::registry::rollout_queue::Candidate;
@@ -31,7 +29,6 @@ pub(super) struct Constraints {
     pub is_frozen: bool,
     /// What the operator may configure on the Kubernetes nodes for this registry, or why it may configure nothing.
     pub nodes: Result<AllowedMirrors, String>,
-    pub taken_hosts: Vec<TakenHost>,
     /// What to install for fields of the spec that need other custom resources.
     pub missing_kinds: Vec<String>,
 }
@@ -78,14 +75,12 @@ impl Reconciler {
         let keeps_unknown_image = waits_for_turn.is_some() && versions.lacks_peer_port;
         let is_frozen = keeps_unknown_image || hold.as_ref().is_some_and(|hold| hold.image().is_none());
 
-        let taken_hosts = self.taken_hosts(registry).await.map_err(ControllerError::Hostnames)?;
         Ok(Constraints {
             settings,
             waits_for_turn,
             hold,
             is_frozen,
-            nodes: self.allowed_on_nodes(registry, &taken_hosts).await?,
-            taken_hosts,
+            nodes: self.allowed_on_nodes(registry, &validated.observed.taken_hosts).await?,
             missing_kinds: self.operator.installed_apis.missing(registry),
         })
     }
@@ -176,23 +171,6 @@ impl Reconciler {
                 .is_some_and(|found| found.uid().as_deref() == Some(uid) && found.metadata.deletion_timestamp.is_none())
         };
         api.get_metadata_opt(name).await.map_or(true, is_same)
-    }
-
-    /// The host names of a Registry that others have. The API server is only asked while the Registry lacks one.
-    async fn taken_hosts(&self, registry: &Registry) -> kube::Result<Vec<TakenHost>> {
-        let own = Claimant::of(registry);
-        if own.holds_all() {
-            return Ok(Vec::new());
-        }
-
-        let claimant = |DeserializeGuard(parsed): DeserializeGuard<Registry>| {
-            parsed.ok().filter(|other| other.metadata.deletion_timestamp.is_none()).as_ref().map(Claimant::of)
-        };
-        let mut all = Vec::new();
-        for namespace in scopes(&self.settings.watched) {
-            all.extend(list_summaries(&api(&self.operator.client, namespace.as_ref()), claimant).await?);
-        }
-        Ok(own.taken_by(&all))
     }
 }
 

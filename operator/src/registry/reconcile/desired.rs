@@ -57,7 +57,7 @@ impl Desired {
                 generated_key: encryption_key.map(|key| key.checksum.clone()),
                 ..secret_refs::checksums(registry, &observed.secrets)
             },
-            taken_hosts: constraints.taken_hosts.iter().map(|taken| taken.host.clone()).collect(),
+            taken_hosts: observed.taken_hosts.clone(),
             observed: ObservedState::of(registry, observed),
         };
 

@@ -9,7 +9,7 @@ use super::Findings;
 use crate::crd::Registry;
 use crate::crd::exposure::LEGACY_CLASS_ANNOTATION;
 use crate::kubernetes::names::Names;
-use crate::registry::hostnames::TakenHost;
+use crate::registry::hostnames::{TakenHost, own_hosts};
 use crate::registry::observe::Observed;
 use crate::registry::observe::warning_events::has_address;
 use crate::runtime::problem::Problem;
@@ -49,8 +49,7 @@ pub(super) fn problems(registry: &Registry, observed: &Observed, taken_hosts: &[
 
 /// The host names that a Registry holds from now on. While its objects are not updated, it also keeps the names that they have.
 pub(super) fn held_hosts(registry: &Registry, found: &Findings<'_>) -> Vec<String> {
-    let mut hosts = registry.spec.exposed_hosts();
-    hosts.retain(|host| found.taken_hosts.iter().all(|taken| taken.host != *host));
+    let mut hosts = own_hosts(&registry.spec, &found.taken_hosts);
     if !found.is_applied(registry) {
         hosts.extend(registry.status.iter().flat_map(|status| status.hostnames.clone()));
     }

@@ -72,11 +72,28 @@ fn the_admin_port_is_open_to_all_namespaces_only_where_it_was_so_before() {
 
 #[test]
 fn no_proxy_learns_of_a_host_name_that_another_registry_holds() {
-    let proxied = |taken_hosts: Vec<String>| {
-        let objects =
-            build(&everything(), &operator_config(), &PlanDecisions { taken_hosts, ..decisions(&everything()) });
+    let proxied = |host| {
+        let objects = built_with_taken(&everything(), host);
         objects.iter().filter(|object| ["Ingress", "HTTPRoute", "Route"].contains(&object.kind.kind)).count()
     };
-    assert_eq!(proxied(vec!["other.example.com".into()]), 3);
-    assert_eq!(proxied(vec!["r.example.com".into()]), 0);
+    assert_eq!(proxied("other.example.com"), 3);
+    assert_eq!(proxied("r.example.com"), 0);
+}
+
+#[test]
+fn the_certificate_of_an_ingress_has_only_the_host_names_that_are_left() {
+    let mut registry = everything();
+    let group = json!({ "name": "all", "hosts": ["all.example.com"], "routes": [{ "repositories": ["**"] }] });
+    registry.spec.mirrors = vec![serde_json::from_value(group).unwrap()];
+    for (taken, left) in [("r.example.com", "all.example.com"), ("all.example.com", "r.example.com")] {
+        let objects = built_with_taken(&registry, taken);
+        let spec_of = |kind| &objects.iter().find(|object| object.kind.kind == kind).unwrap().value["spec"];
+        assert_eq!(spec_of("Certificate")["dnsNames"], json!([left]));
+        assert_eq!(spec_of("ServersTransport")["serverName"], left);
+    }
+}
+
+fn built_with_taken(registry: &Registry, host: &str) -> Vec<Object> {
+    let taken_hosts = vec![TakenHost { host: host.into(), holder: "other/r".into() }];
+    build(registry, &operator_config(), &PlanDecisions { taken_hosts, ..decisions(registry) })
 }
