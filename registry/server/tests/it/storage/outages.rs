@@ -245,6 +245,7 @@ async fn a_stop_a_kill_and_a_pause_of_the_server_cause_503_and_damage_no_blob_on
     azurite.pause().await;
     client.get(&path).await.expect(503);
     azurite.signal(Signal::CONT);
+    eventually("the hang ends", async || server.metric("roadstead_store_hanging").await == Some(0.0)).await;
     assert!(client.get(&path).await.expect(200).body == content);
     client.push_blob("a", &large(7)).await;
 }
