@@ -54,7 +54,7 @@ pub(super) fn build(context: &BuildContext<'_>, decisions: &PlanDecisions) -> Ve
     }
 
     if let Some(cert_manager) = &spec.tls.cert_manager {
-        // A Certificate needs a name. A Registry without one of its own has no Ingress.
+        // A Certificate needs at least one DNS name. If all are taken, there is no Ingress that could serve it.
         let dns_names =
             if hosts.is_empty() { spec.exposed_hosts() } else { certified_hosts(spec, &decisions.taken_hosts) };
         let body = json!({
