@@ -25,7 +25,6 @@ use crate::kubernetes::pod_state::{image_of, is_ready, tag_of};
 use crate::kubernetes::redact::Redact;
 use crate::nodes::objects;
 use crate::registry::certificates::in_use::CertificateState;
-use crate::registry::hostnames::TakenHost;
 use crate::registry::observe::Observed;
 use crate::registry::plan::hold::Hold;
 use crate::registry::plan::{IndexState, NodeReply, Plan};
@@ -76,7 +75,6 @@ pub struct Findings<'a> {
     pub hold: Option<Hold>,
     /// Whether its objects were left as they are, because of its age.
     pub is_frozen: bool,
-    pub taken_hosts: Vec<TakenHost>,
     /// `None` means that there are no scanners, or that they were not reconciled.
     pub scanners: Option<Result<ScannersApplied, ReconcileError>>,
 }
@@ -123,7 +121,7 @@ pub fn status(registry: &Registry, observed: &Observed, found: &Findings<'_>, no
         index,
         storage: Some(registry.spec.storage.location()),
         storage_unused: storage::is_unused(registry, observed, found).then_some(true),
-        hostnames: exposure::held_hosts(registry, found),
+        hostnames: exposure::held_hosts(registry, observed, found),
         restore_id: registry.restore_id(),
         endpoints: endpoints(registry, observed, &names, found.has_trust),
         nodes: registry.spec.configures_nodes().then(|| nodes(observed, before.nodes.as_ref(), now)),

@@ -52,7 +52,6 @@ impl Desired {
             waits_for_turn: constraints.waits_for_turn.clone(),
             hold: constraints.hold.clone(),
             is_frozen: constraints.is_frozen,
-            taken_hosts: validated.observed.taken_hosts.clone(),
             scanners: outcome.scanners,
             are_mirrors_closed: outcome.are_mirrors_closed,
         }

@@ -22,7 +22,7 @@ const TRANSPORT_GRACE: Duration = Duration::from_secs(10);
 /// pkg/utils/common/finalizer.go of <https://github.com/kubernetes/ingress-gce>.
 const GCE_FINALIZER: &str = "networking.gke.io/ingress-finalizer";
 
-pub(super) fn problems(registry: &Registry, observed: &Observed, taken_hosts: &[TakenHost]) -> Vec<Problem> {
+pub(super) fn problems(registry: &Registry, observed: &Observed) -> Vec<Problem> {
     let name = Names::of(registry).registry();
     let live = |kind: &str| observed.json(kind, &name);
 
@@ -36,7 +36,7 @@ pub(super) fn problems(registry: &Registry, observed: &Observed, taken_hosts: &[
     problems.extend(openshift_routes.filter_map(|((_, name), route)| unadmitted_route(name, &route.data)).take(1));
     problems.extend(live("Ingress").and_then(|ingress| missing_transport(registry, &ingress, observed)));
 
-    problems.extend(taken_hosts.iter().map(|TakenHost { host, holder }| {
+    problems.extend(observed.taken_hosts.iter().map(|TakenHost { host, holder }| {
         let field = if *host == registry.spec.hostname { "spec.hostname" } else { "host in spec.mirrors" };
         let message = format!(
             "the Registry {holder} already uses the host name {host}, so this one gets no Ingress or route for it: set another {field}"
@@ -48,8 +48,8 @@ pub(super) fn problems(registry: &Registry, observed: &Observed, taken_hosts: &[
 }
 
 /// The host names that a Registry holds from now on. While its objects are not updated, it also keeps the names that they have.
-pub(super) fn held_hosts(registry: &Registry, found: &Findings<'_>) -> Vec<String> {
-    let mut hosts = own_hosts(&registry.spec, &found.taken_hosts);
+pub(super) fn held_hosts(registry: &Registry, observed: &Observed, found: &Findings<'_>) -> Vec<String> {
+    let mut hosts = own_hosts(&registry.spec, &observed.taken_hosts);
     if !found.is_applied(registry) {
         hosts.extend(registry.status.iter().flat_map(|status| status.hostnames.clone()));
     }

@@ -85,7 +85,7 @@ pub fn problems(registry: &Registry, observed: &Observed, found: &Findings<'_>) 
     let killed = observed.pods.iter().filter_map(|pod| Some((pod.name_any(), killed_for_memory(pod, observed.at)?)));
     problems.extend(killed.take(1).map(|(pod, why)| Problem::of_reason("OOMKilled", format!("{pod}: {why}"))));
     problems.extend(if_it_lasts(SCHEDULING_GRACE, "PodsUnwell", unready_pods(registry, observed)));
-    problems.extend(exposure::problems(registry, observed, &found.taken_hosts));
+    problems.extend(exposure::problems(registry, observed));
 
     problems
 }

@@ -49,7 +49,6 @@ impl Default for Findings<'_> {
             waits_for_turn: None,
             hold: None,
             is_frozen: false,
-            taken_hosts: Vec::new(),
             scanners: None,
             are_mirrors_closed: false,
         }

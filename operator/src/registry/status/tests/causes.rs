@@ -1,6 +1,7 @@
 //! Tests that conditions show the root cause, not just that pods are not ready.
 
 use super::*;
+use crate::registry::hostnames::TakenHost;
 use crate::registry::observe::warning_events::IngressClassInfo;
 
 /// The reason and message of a condition, as if every problem had lasted long enough.
@@ -151,11 +152,11 @@ fn problems_of_the_exposure_are_reported_with_a_solution() {
         assert_eq!(reasons.join(" "), reason, "{what}");
         assert!(all.iter().all(|problem| problem.message.contains(word)), "{what}: {all:?}");
     }
-    let found = Findings {
+    let observed = Observed {
         taken_hosts: vec![TakenHost { host: "r.example.com".into(), holder: "other/r".into() }],
-        ..Findings::default()
+        ..Observed::default()
     };
-    let all = problems::problems(&registry(&json!({})), &Observed::default(), &found);
+    let all = problems::problems(&registry(&json!({})), &observed, &Findings::default());
     assert!(all[0].reason == "HostnameTaken" && all[0].message.contains("the Registry other/r"), "{all:?}");
 }
 
